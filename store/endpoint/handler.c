@@ -14,6 +14,7 @@ static const struct handler handlers[REQUEST_TYPES] = {
 	[REQUEST_GET] = {.read = handler_get},
 	[REQUEST_LOG] = {.read = handler_history},
 	[REQUEST_SAVES] = {.read = handler_history},
+	[REQUEST_VERSIONS] = {.read = handler_versions},
 	[REQUEST_TREE] = {.read = handler_history},
 	[REQUEST_REVISION] = {.read = handler_history},
 	[REQUEST_SNAPSHOT] = {.read = handler_snapshot},
@@ -95,7 +96,7 @@ static bool reads_stored_revisions(struct store *s, const struct rpc_request *r)
 	const uint64_t newest = mvcc_revision(store_mvcc(s));
 	if (r->type == REQUEST_TREE)
 		return r->other_rev != 0 && r->other_rev <= newest && r->rev <= newest;
-	return r->type == REQUEST_GET && r->rev <= newest;
+	return (r->type == REQUEST_GET || r->type == REQUEST_VERSIONS) && r->rev <= newest;
 }
 
 bool handler_needs_barrier(struct store *s, const struct rpc_request *r)

@@ -80,7 +80,10 @@ struct handler {
 
 handler_read_fn handler_get, handler_history, handler_lease_list, handler_locks, handler_status,
 	handler_health, handler_hash, handler_member_list, handler_cut_plan, handler_accounts,
-	handler_owner_survey;
+	handler_owner_survey, handler_versions;
+/* Appends `kv` with the content of `r`, or with the part that the GET `q` asks for. */
+int handler_encode_value(struct mvcc *m, const struct record *r, const struct kv *kv,
+			 const struct rpc_request *q, struct writer *w);
 /* The request that starts a snapshot download waits for a disk commit. */
 handler_read_fn handler_snapshot;
 handler_command_fn handler_put_command, handler_delete_command, handler_compact_command,

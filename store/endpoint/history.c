@@ -216,6 +216,7 @@ static void history_revision_at(struct mvcc *m, int64_t time_ns, struct answer *
 /* Finds the revision of a time. Without a time, only checks that r->rev is not compacted. */
 static int history_revision(struct mvcc *m, const struct rpc_request *r, struct answer *out)
 {
+	out->head.present_ns = (uint64_t)mvcc_present_time(m);
 	if (r->time_ns == 0)
 		return r->rev && r->rev < mvcc_compact_revision(m) ? -ENODATA : 0;
 	history_revision_at(m, (int64_t)r->time_ns, out);

@@ -16,8 +16,8 @@
 
 /* Encodes the value for a GET: the content of a file, or the target of a symlink. Other file types
  * have an empty value. */
-static int encode_value(struct mvcc *m, const struct record *r, const struct kv *kv,
-			const struct rpc_request *q, struct writer *w)
+int handler_encode_value(struct mvcc *m, const struct record *r, const struct kv *kv,
+			 const struct rpc_request *q, struct writer *w)
 {
 	if (S_ISLNK(r->mode)) {
 		memcpy(kv_encode(w, kv, (uint32_t)r->data.size), r->data.data, r->data.size);
@@ -58,7 +58,7 @@ static int encode_record(struct mvcc *m, const struct record *r, const struct rp
 	if (q->flags & REQUEST_KEYS_ONLY)
 		kv_encode(&out->kvs, &kv, 0);
 	else
-		rc = encode_value(m, r, &kv, q, &out->kvs);
+		rc = handler_encode_value(m, r, &kv, q, &out->kvs);
 	if (rc) {
 		out->kvs.size = before;
 		return rc;

@@ -92,15 +92,31 @@ static int saves_log_name(struct save_walk *w, const struct save *s, const struc
 	return result < 0 ? result : 0;
 }
 
+/* Returns the last revision that changed the path itself, or UINT64_MAX if it is no directory. Only
+ * later ones are filtered, because the client must see each rename of a file that it lists. */
+static uint64_t saves_filter_floor(const struct save_walk *w)
+{
+	struct record r = {0};
+	const bool is_directory = mvcc_get(w->m, w->path, w->at.main, &r) == 0 && S_ISDIR(r.mode);
+	const uint64_t floor = is_directory ? r.modified.main : UINT64_MAX;
+
+	record_done(&r);
+	return w->path.size > 0 ? floor : 0;
+}
+
 /* Fills one page of `tallyctl log`. Compacted history ends the listing without an error. */
 static int saves_log(struct save_walk *w, const struct rpc_request *r, struct answer *out)
 {
 	int error = 0;
 
 	w->work_max = HISTORY_WORK_MAX;
+	w->filter_floor = saves_filter_floor(w);
+	w->filter_work_max = 2 * PAGE_WORK;
 	while (!error && !w->ended && w->work < PAGE_WORK && !saves_have_enough(r, out) &&
 	       out->kvs.size < PROTOCOL_PAGE_BYTES) {
 		struct save s;
+		/* The first change tells the client that the path has a history. */
+		w->filter = out->head.kvs_count > 0 ? &r->query.filter : NULL;
 		error = save_read(w, &s);
 		for (size_t i = 0; i < s.count && !error && !saves_have_enough(r, out); i++)
 			error = saves_log_name(w, &s, s.names[i], out);

@@ -9,7 +9,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define BYTES_PER_WORK 8192u
 /* Once a request has made this many reads of history, it compares no more file content. The search
  * for a file's previous content gives up at half this number. */
 #define COMPARE_WORK_MAX (2 * HISTORY_WORK_MAX)
@@ -26,7 +25,7 @@ static int content_compare_blocks(struct mvcc *m, const struct record *a, const 
 		ssize_t size = mvcc_read(m, a, at, x, sizeof(x));
 		if (size < 0 || (size = mvcc_read(m, b, at, y, sizeof(y))) < 0)
 			return (int)size;
-		*work += 2 * ((size_t)size / BYTES_PER_WORK + 1);
+		*work += 2 * ((size_t)size / HISTORY_BYTES_PER_WORK + 1);
 		if (memcmp(x, y, (size_t)size) != 0)
 			return 0;
 	}

@@ -10,6 +10,7 @@
 /* The limit on the reads that one request may spend on searching history. One unit is one record,
  * or 8 KiB of file content. */
 #define HISTORY_WORK_MAX 131072u
+#define HISTORY_BYTES_PER_WORK 8192u
 /* Two file versions above this size count as different unless their attributes prove them equal.
  * Their bytes are not compared. */
 #define HISTORY_COMPARE_BYTES_MAX (128u << 20)

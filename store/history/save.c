@@ -7,11 +7,13 @@
 #include "store/command/tree.h"
 #include "store/mvcc/copy.h"
 #include "store/mvcc/cut.h"
+#include "store/protocol/protocol.h"
 
 #include <errno.h>
 #include <search.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* A revision's changes are read in batches, and the first batch is small. Most revisions change few
  * keys, and a large batch would read on into later revisions. */
@@ -116,13 +118,16 @@ bool save_seek(struct save_walk *w)
 	size_t keys_max = INDEX_KEYS_MAX + w->misses * INDEX_KEYS_PER_MISS;
 
 	/* After a search has hit its key limit, retry only once the limit has doubled. */
-	if (w->at.sub > 0 || w->path.size == 0 ||
+	if (w->at.sub > 0 || w->path.size == 0 || w->misses < w->patience ||
 	    (w->keys > INDEX_KEYS_MAX && keys_max < 2 * w->keys))
 		return false;
 	uint64_t found = mvcc_last_change(w->m, w->path, w->at.main, keys_max, &w->keys);
-	w->work += w->keys / INDEX_KEYS_PER_WORK;
+	const uint64_t cost = w->keys / INDEX_KEYS_PER_WORK;
+	w->work += cost;
 	if (w->keys > keys_max)
 		return false;
+	/* Searches that save fewer reads than they cost, as in a busy directory, become rarer. */
+	w->patience = w->at.main - found >= cost ? 0 : MAX(2 * w->patience, cost);
 	w->at.main = found;
 	w->misses = 0;
 	return w->keys == 0;
@@ -132,6 +137,35 @@ bool save_same_author(const struct author *a, const struct author *b)
 {
 	return !a->own_save && !b->own_save && a->uid == b->uid && a->login_uid == b->login_uid &&
 	       strcmp(a->node, b->node) == 0;
+}
+
+/* Returns false if a revision surely fails a filter. The client has the last word, because only it
+ * knows the names that were not recorded, and the message of an automatic rollback. */
+static bool save_may_match(const struct change_filter *f, const struct author *a,
+			   const char *message)
+{
+	const bool lacks_name = !a->user[0] || (a->login_uid != 0 && !a->login[0]);
+
+	return (f->message.size == 0 || a->undoes_unconfirmed ||
+		memmem(message, strlen(message), f->message.data, f->message.size)) &&
+	       (f->user.size == 0 || lacks_name || span_is(f->user, a->user) ||
+		span_is(f->user, a->login)) &&
+	       (f->node.size == 0 || span_is(f->node, a->node));
+}
+
+/* Passes over a revision that would begin an unwanted save, without reading its changes. The other
+ * saves stay the same, because they have another author or, with a message, stand alone. */
+static bool save_skip_unwanted(const struct reading *r)
+{
+	struct save_walk *w = r->walk;
+
+	if (!w->filter || r->save->count > 0 || r->revision <= w->filter_floor ||
+	    w->work >= w->filter_work_max ||
+	    save_may_match(w->filter, &r->author, r->commit.message))
+		return false;
+	w->at = (struct rev){r->revision - 1, 0};
+	w->misses++;
+	return true;
 }
 
 /* Reads the time and author of the revision at w->at, and decides whether it joins the save. */
@@ -186,6 +220,8 @@ static int save_read_some(struct save_walk *w, struct save *s, enum extent exten
 		if (error || w->ended ||
 		    (s->count && previous_ns - r.commit.time_ns >= SAVE_PAUSE_NS))
 			return error;
+		if (save_skip_unwanted(&r))
+			continue;
 		if (own_key)
 			save_add_own_key(&r);
 		else if ((error = save_add_revision(&r)))

@@ -12,6 +12,8 @@
 #include "store/command/author.h"
 #include "store/mvcc/mvcc.h"
 
+struct change_filter;
+
 #define SAVE_PAUSE_NS INT64_C(1000000000)
 /* A save changes the same path at most this often, so a program that writes constantly produces
  * many saves rather than one endless one. */
@@ -70,7 +72,13 @@ struct save_walk {
 	/* The number of revisions that did not concern the path, since the last complete search of
 	 * the key index or the last revision that did. */
 	uint64_t misses;
-	size_t keys; /* At least this many keys are below the path. Private to save.c. */
+	/* Unless `filter` is NULL, the walk passes over the saves that fail it, as long as they are
+	 * newer than `filter_floor` and `work` is below `filter_work_max`. */
+	const struct change_filter *filter;
+	uint64_t filter_floor, filter_work_max;
+	/* The remaining fields are private to save.c. */
+	size_t keys;       /* At least this many keys are below the path. */
+	uint64_t patience; /* The key index is not searched again before so many misses. */
 };
 
 /* Returns true if two revisions may be grouped. One marked `own_save` always stands alone. */

@@ -15,6 +15,9 @@
 bool mvcc_is_sparse(const struct mvcc *m);
 /* Gets the current revision and its time, in one step. */
 void mvcc_now(struct mvcc *m, uint64_t *revision, int64_t *time_ns);
+/* Returns the time of the newest revision, plus the time since this node applied it. That is a
+ * lower bound for the clock that stamped it, whatever this machine's own clock says. */
+int64_t mvcc_present_time(const struct mvcc *m);
 /* Returns the current revision, unless mvcc_skip has raised it since the store was opened. The
  * result is then the last revision before that gap. */
 uint64_t mvcc_stored_revision(const struct mvcc *m);

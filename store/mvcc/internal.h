@@ -151,6 +151,7 @@ struct mvcc {
 	_Atomic uint64_t applied;
 	_Atomic uint64_t durable;
 	_Atomic int64_t last_time_ns;
+	_Atomic int64_t revision_mono_ns; /* When `revision` last changed. */
 	_Atomic uint64_t commits;
 	_Atomic uint64_t replacements; /* The number of snapshots that have replaced the store. */
 	struct histogram commit_durations;

@@ -1,6 +1,7 @@
 /* Implements the store's write path, from mvcc_begin to mvcc_end, and its statistics. Changes go to
  * the `active` write buffer, while the backend thread may be `committing` the other to LMDB. */
 #include "base/assertion.h"
+#include "base/clock.h"
 #include "base/crc32c.h"
 #include "store/mvcc/internal.h"
 
@@ -19,6 +20,8 @@ void mvcc_publish(struct mvcc *m)
 {
 	if (m->state.revision != m->gap_end) /* A revision from mvcc_skip has no records. */
 		atomic_store(&m->stored_revision, m->state.revision);
+	if (m->state.revision != atomic_load(&m->revision))
+		atomic_store(&m->revision_mono_ns, clock_mono_ns());
 	atomic_store(&m->revision, m->state.revision);
 	atomic_store(&m->compact_revision, m->state.compact_revision);
 	atomic_store(&m->whole_revision, MAX(m->state.compact_revision, m->cuts.until));
@@ -308,6 +311,14 @@ uint64_t mvcc_applied(const struct mvcc *m)
 uint64_t mvcc_durable(const struct mvcc *m)
 {
 	return atomic_load(&m->durable);
+}
+
+int64_t mvcc_present_time(const struct mvcc *m)
+{
+	/* In this order, a revision between the two loads can only make the result earlier. */
+	const int64_t last_ns = mvcc_last_time(m);
+	const int64_t quiet_ns = clock_mono_ns() - atomic_load(&m->revision_mono_ns);
+	return last_ns + MIN(MAX(quiet_ns, 0), INT64_MAX - MAX(last_ns, 0));
 }
 
 int64_t mvcc_last_time(const struct mvcc *m)

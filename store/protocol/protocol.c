@@ -19,6 +19,7 @@
  *   sub             WATCH        value: u32, or nothing
  *   query           LOG          value: u32 sub, i64 since_ns, u64 since; what is missing is 0
  *   query           SAVES        value: u8 question, u32 sub, u64 since, i64 since_ns
+ *   query.filter    SAVES        from: bytes message, bytes user, bytes node; or nothing
  *   releases        SNAPSHOT     flags: REQUEST_COUNT_ONLY
  *   wants_report    MEMBER_LIST  second: 1
  *   stays_learner   MEMBER_ADD   second: not 0
@@ -97,6 +98,7 @@ static const struct {
 	[REQUEST_REGISTRY] = {.first = AT(first_page), .second = AT(end_page)},
 	[REQUEST_CUT_PLAN] = {.value = AT(renamed)},
 	[REQUEST_CUT] = {.value = AT(cuts)},
+	[REQUEST_VERSIONS] = {.value = AT(versions)},
 };
 #undef AT
 
@@ -114,6 +116,7 @@ static const struct {
 	[REQUEST_SNAPSHOT] = {.number = AT(snapshot_id)},
 	[REQUEST_TOKEN] = {.number = AT(expires_s)},
 	[REQUEST_LOG] = {.number = AT(next_sub)},
+	[REQUEST_REVISION] = {.number = AT(present_ns)},
 	[REQUEST_SAVES] = {.number = AT(next_sub)},
 	[REQUEST_MIRROR_KEY] = {.number = AT(expires_s), .next = AT(paths_to_record)},
 	[REQUEST_REGISTRY] = {.number = AT(next_page)},
@@ -190,6 +193,15 @@ int change_query_decode(struct span bytes, struct change_query *out)
 	return 0;
 }
 
+static void change_filter_encode(struct writer *w, const struct change_filter *f)
+{
+	if (f->message.size + f->user.size + f->node.size == 0)
+		return;
+	writer_bytes(w, f->message.data, f->message.size);
+	writer_bytes(w, f->user.data, f->user.size);
+	writer_bytes(w, f->node.data, f->node.size);
+}
+
 /* Encodes the fields that travel in the frame's `from` and `value`, if the request has any. */
 static void arguments_encode(const struct rpc_request *r, struct writer *from, struct writer *value)
 {
@@ -197,6 +209,8 @@ static void arguments_encode(const struct rpc_request *r, struct writer *from, s
 		author_encode(from, &r->author);
 	else if (r->reads_part)
 		writer_u64(from, r->offset);
+	else if (r->type == REQUEST_SAVES)
+		change_filter_encode(from, &r->query.filter);
 	if (r->type == REQUEST_SAVES) {
 		change_query_encode(value, &r->query);
 	} else if (r->type == REQUEST_LOG && !r->omits_query) {
@@ -282,10 +296,13 @@ static void arguments_decode(const struct request_frame *f, struct rpc_request *
 		r->query.since = reader_u64(&value);
 	} else if (f->type == REQUEST_SAVES) {
 		r->is_malformed = change_query_decode(f->value, &r->query) != 0;
+		r->query.filter.message = reader_bytes(&from, PROTOCOL_KEY_MAX);
+		r->query.filter.user = reader_bytes(&from, PROTOCOL_KEY_MAX);
+		r->query.filter.node = reader_bytes(&from, PROTOCOL_KEY_MAX);
 	} else {
 		FIELD(r, request_places, value, value) = f->value;
 	}
-	if (!r->author.known && !r->reads_part)
+	if (f->type != REQUEST_SAVES && !r->author.known && !r->reads_part)
 		r->from = f->from;
 	r->releases = f->type == REQUEST_SNAPSHOT && f->flags & REQUEST_COUNT_ONLY;
 	r->is_from_old_client = is_from_old_client(f, r);

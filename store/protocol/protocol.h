@@ -191,7 +191,8 @@ enum request_type {
 	REQUEST_TREE = 25,
 	/*
 	 * Returns the revision that was current at `time_ns`. If `time_ns` is 0, checks that
-	 * revision `rev` can be read, and returns it.
+	 * revision `rev` can be read, and returns it. No revision that the node has yet to apply is
+	 * older than `present_ns`, unless its commit is delayed. 0.9.0 leaves that 0.
 	 */
 	REQUEST_REVISION = 26,
 	/*
@@ -259,13 +260,19 @@ enum request_type {
 	REQUEST_BIND = 44,
 	/* Checks the owners of a page of files from `key` on, and returns in `next` where to
 	 * continue. `text` has, for each finding: u8 enum owner_finding, bytes key. */
-	REQUEST_OWNER_SURVEY = 45
+	REQUEST_OWNER_SURVEY = 45,
+	/* Reads `versions`, a list of: bytes key, u64 revision. `rev` is the newest revision among
+	 * them. The response has a kv for each, in order and without its key, until the page is
+	 * full. A missing file or a directory has KV_DELETED. Otherwise mode 0 means that the
+	 * version is too large or unreadable, and needs a GET. If `key` is not empty, it is a text
+	 * to search for, and the kvs have its `occurrences` in place of a value. */
+	REQUEST_VERSIONS = 46
 };
 /*
  * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
  * some numbers are unassigned.
  */
-#define REQUEST_TYPES 46
+#define REQUEST_TYPES 47
 
 enum owner_finding {
 	OWNER_FINE,
@@ -303,6 +310,14 @@ enum change_question {
 	ASK_UNDO_REVISION,
 };
 
+/* What the client searches for in a SAVES. An empty field admits all. These are only hints:
+ * the node may omit changes that fail them, but never the first one of a page. */
+struct change_filter {
+	struct span message; /* A part of the message. */
+	struct span user;    /* The name of the author, or of the user who logged in. */
+	struct span node;
+};
+
 /* The parameters of a LOG or SAVES request. `sub` is the first unread change in the starting
  * revision. The listing ends before the revision `since` or the time `since_ns`. */
 struct change_query {
@@ -310,6 +325,7 @@ struct change_query {
 	uint32_t sub;
 	uint64_t since;
 	int64_t since_ns;
+	struct change_filter filter; /* It travels apart from the other fields. */
 };
 void change_query_encode(struct writer *w, const struct change_query *q);
 /* Returns -EBADMSG if the input is malformed. */
@@ -341,9 +357,10 @@ struct rpc_request {
 	bool is_malformed;
 	/* The decoder has found that a client older than 0.9.0 would misread the answer. */
 	bool is_from_old_client;
-	uint64_t other_rev;  /* TREE */
-	struct span entries; /* TREE */
-	uint64_t time_ns;    /* REVISION: a time since 1970. */
+	uint64_t other_rev;   /* TREE */
+	struct span entries;  /* TREE */
+	struct span versions; /* VERSIONS */
+	uint64_t time_ns;     /* REVISION: a time since 1970. */
 
 	/* --- Writes. --- */
 	struct author author; /* The user who makes the change. It is sent if it is `known`. */
@@ -378,7 +395,10 @@ struct kv {
 		struct span key;
 		struct span message; /* SAVES */
 	};
-	uint64_t create_revision;
+	union {
+		uint64_t create_revision;
+		uint64_t occurrences; /* VERSIONS */
+	};
 	uint64_t mod_revision;
 	uint32_t version;
 	uint32_t mode; /* The file type and permission bits, as in st_mode. */
@@ -421,10 +441,11 @@ struct response {
 	uint64_t count;
 	/* WATCH, LOG, SAVES: the offset within `revision` at which to continue. */
 	uint64_t next_sub;
-	uint64_t next_page; /* REGISTRY */
-	uint64_t mount_id;  /* STATUS */
-	uint64_t ttl_s;     /* LEASE_GRANT, LEASE_KEEPALIVE */
-	uint64_t expires_s; /* TOKEN, MIRROR_KEY */
+	uint64_t next_page;  /* REGISTRY */
+	uint64_t mount_id;   /* STATUS */
+	uint64_t present_ns; /* REVISION */
+	uint64_t ttl_s;      /* LEASE_GRANT, LEASE_KEEPALIVE */
+	uint64_t expires_s;  /* TOKEN, MIRROR_KEY */
 	/* One line that explains an error. On success, the payload depends on the request type. */
 	struct span text;
 	struct span warning;         /* HEALTH */

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Each version costs a request, so lines older than this many are shown without an author. */
+/* Each version costs a comparison, so lines older than this many are shown without an author. */
 #define CONTENTS_MAX 1000u
 
 struct blame_line {
@@ -36,6 +36,7 @@ struct blame {
 	/* The number of lines for which blame has not yet found the revision that added them. */
 	size_t unattributed;
 	struct writer oldest; /* The oldest content that blame has compared so far. */
+	struct prefetch prefetch;
 };
 
 /* Splits b->text into b->lines, none of which has an origin yet. */
@@ -88,7 +89,8 @@ static bool blame_download(struct blame *b, const struct name_change *c, struct 
 {
 	writer_clear(to);
 	return c->entry[NEW].size <= DIFF_TEXT_BYTES_MAX &&
-	       (*status = diff_download(b->ctl, c->key, c->revision[NEW], to)) == CTL_DONE &&
+	       (*status = diff_download_with(b->ctl, &b->prefetch, c->key, c->revision[NEW], to)) ==
+		       CTL_DONE &&
 	       diff_can_compare(to);
 }
 
@@ -137,6 +139,8 @@ static int blame_run(struct blame *b)
 	struct writer older = {0};
 	int status = CTL_DONE;
 
+	for (const struct name_change *c = version; c < end; c++)
+		prefetch_add(&b->prefetch, c->key, c->revision[NEW]);
 	if (!blame_download(b, version, &b->text, &status) || !diff_is_text(&b->text))
 		return status != CTL_DONE
 			       ? status
@@ -228,6 +232,7 @@ static int ctl_blame(struct ctl *ctl)
 		status = blame_list(&b, path, ctl->location->revision);
 	if (status == CTL_DONE && b.contents_count > 0)
 		status = blame_run(&b);
+	prefetch_clear(&b.prefetch);
 	writer_free(&b.oldest);
 	free(b.lines);
 	writer_free(&b.text);

@@ -24,6 +24,7 @@
 #include "cmd/tallyctl/locate/locate.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "cmd/tallyctl/tree/listing.h"
+#include "cmd/tallyctl/tree/prefetch.h"
 #include "store/command/definitions.h"
 
 #include <errno.h>
@@ -74,6 +75,8 @@ struct exporter {
 	struct hash_table by_key;
 	struct export_name *names;
 	struct export_save save;
+	struct prefetch contents;
+	bool previews; /* True while the saves only announce their files to `contents`. */
 	uint64_t marks, commits;
 };
 
@@ -162,18 +165,18 @@ static int export_get(struct exporter *x, struct span key, uint64_t offset,
 	return error ? -EIO : call->response.error;
 }
 
-/* Writes a file as a blob, and computes its digest. `call` holds its first part. */
-static int export_blob(struct exporter *x, struct export_name *n, struct client_call *call,
-		       struct git_file *file)
+/* Writes a file as a blob, and computes its digest. `first` has its first part. */
+static int export_blob(struct exporter *x, struct export_name *n, const struct kv *first,
+		       struct client_call *call, struct git_file *file)
 {
 	const struct response *r = &call->response;
-	const uint64_t size = r->kvs[0].size;
+	const uint64_t size = first->size;
+	struct span part = first->value;
 	crypto_generichash_state hash;
 
 	crypto_generichash_init(&hash, NULL, 0, sizeof(file->digest));
 	fast_import_blob(n->mark = ++x->marks, size);
 	for (uint64_t at = 0; at < size;) {
-		const struct span part = r->kvs_count == 1 ? r->kvs[0].value : (struct span){0};
 		if (part.size == 0 || part.size > size - at)
 			return ctl_refuse("%s: the node sent a malformed file", export_key(n));
 		crypto_generichash_update(&hash, part.data, part.size);
@@ -186,6 +189,7 @@ static int export_blob(struct exporter *x, struct export_name *n, struct client_
 		if (error)
 			return error == -ENODATA ? export_overtaken()
 						 : ctl_report_failure(x->ctl, call);
+		part = r->kvs_count == 1 ? r->kvs[0].value : (struct span){0};
 	}
 	crypto_generichash_final(&hash, file->digest, sizeof(file->digest));
 	return CTL_DONE;
@@ -195,15 +199,17 @@ static int export_blob(struct exporter *x, struct export_name *n, struct client_
 static int export_read(struct exporter *x, struct export_name *n)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const int error = export_get(x, n->key, 0, &call);
-	const struct kv kv = call.response.kvs_count == 1 ? call.response.kvs[0] : (struct kv){0};
-	struct git_file file = {.mode = fast_import_mode(export_git_path(x, n), kv.mode)};
-	int status = CTL_DONE;
+	const struct kv *found;
+	int status = prefetch_get(x->ctl, &x->contents, n->key, x->save.last, &found);
+	const int error = found || status != CTL_DONE ? 0 : export_get(x, n->key, 0, &call);
 
+	found = call.response.kvs_count == 1 ? call.response.kvs : found;
+	const struct kv kv = found ? *found : (struct kv){0};
+	struct git_file file = {.mode = fast_import_mode(export_git_path(x, n), kv.mode)};
 	if (error && error != -ENOENT && error != -EISDIR && error != -ENODATA)
 		status = ctl_report_failure(x->ctl, &call);
 	else if (file.mode)
-		status = export_blob(x, n, &call, &file);
+		status = export_blob(x, n, &kv, &call, &file);
 	client_call_done(&call);
 	n->changed = memcmp(&file, &n->file, sizeof(file)) != 0;
 	n->file = file;
@@ -235,13 +241,21 @@ static void export_commit(struct exporter *x, const struct export_name *one, uin
 	x->commits++;
 }
 
+static void export_announce(struct exporter *x)
+{
+	for (const struct export_name *n = x->save.touched; n; n = n->next_touched)
+		prefetch_add(&x->contents, n->key, x->save.last);
+}
+
 /* Ends the current save. It becomes a commit if it has changed something that git can see. */
 static int export_flush(struct exporter *x)
 {
 	const struct export_name *one = NULL;
 	uint64_t count = 0;
 
-	for (struct export_name *n = x->save.touched; n; n = n->next_touched) {
+	if (x->previews)
+		export_announce(x);
+	for (struct export_name *n = x->save.touched; n && !x->previews; n = n->next_touched) {
 		n->changed = false;
 		const int status = export_is_swap(x, n) ? CTL_DONE : export_read(x, n);
 		if (status != CTL_DONE || ferror(stdout))
@@ -278,7 +292,8 @@ static int export_first_tree(struct exporter *x)
 		export_touch(x, now.items[i].entry.key);
 	listing_free(&now);
 	if (status == CTL_DONE)
-		status = replay(x->ctl, x->path, x->oldest, x->end, export_touch_event, x);
+		status = replay(x->ctl, x->path, x->oldest, x->end, 1, export_touch_event, x);
+	export_announce(x);
 	return status == CTL_DONE ? export_flush(x) : status;
 }
 
@@ -307,6 +322,18 @@ static int export_add_event(void *exporter, const struct log_event *e)
 	return status;
 }
 
+/* Gets all changes twice: first to announce the files of each save, and then to commit them. */
+static int export_event(void *exporter, const struct log_event *e)
+{
+	struct exporter *x = exporter;
+
+	if (e)
+		return export_add_event(x, e);
+	const int status = export_flush(x); /* The first round has ended. */
+	x->previews = false;
+	return status;
+}
+
 /* Gets the first change after x->end. If it continues the last save, the export ends before it. */
 static int export_drop_growing_save(void *exporter, const struct log_event *e)
 {
@@ -322,18 +349,33 @@ static int export_drop_growing_save(void *exporter, const struct log_event *e)
 	return CTL_CONTINUE;
 }
 
+/* Waits until no later change can join the current save, but not beyond `latest_ns`. The age of the
+ * save comes from the node, because this machine's clock may differ from the cluster's. */
+static int export_await_pause(struct exporter *x, int64_t latest_ns)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	const int status = ctl_call(x->ctl, &call, &(struct rpc_request){.type = REQUEST_REVISION});
+	const int64_t age_ns = (int64_t)call.response.present_ns - x->save.time_ns;
+	const int64_t left_ns =
+		MIN(SAVE_PAUSE_NS + COMMIT_MARGIN_NS - MAX(age_ns, 0), latest_ns - clock_mono_ns());
+
+	if (status == CTL_DONE && left_ns > 0)
+		ctl_pause(left_ns / NS_PER_MS);
+	client_call_done(&call);
+	return status;
+}
+
 /* Commits the saves. The last one may still grow, and its commit would then differ in the next
  * export. So this waits for the pause that ends a save. */
 static int export_saves(struct exporter *x)
 {
 	const int64_t settled_ns = clock_mono_ns() + SAVE_PAUSE_NS + COMMIT_MARGIN_NS;
-	int status = replay(x->ctl, x->path, x->oldest, x->end, export_add_event, x);
 
+	x->previews = true;
+	int status = replay(x->ctl, x->path, x->oldest, x->end, 2, export_event, x);
 	if (status == CTL_DONE && x->save.first && !x->save.author.own_save &&
-	    !x->ctl->location->revision) {
-		ctl_pause(MAX(settled_ns - clock_mono_ns(), 0) / NS_PER_MS);
-		status = replay(x->ctl, x->path, x->end, 0, export_drop_growing_save, x);
-	}
+	    !x->ctl->location->revision && (status = export_await_pause(x, settled_ns)) == CTL_DONE)
+		status = replay(x->ctl, x->path, x->end, 0, 1, export_drop_growing_save, x);
 	return status == CTL_DONE || status == CTL_CONTINUE ? export_flush(x) : status;
 }
 
@@ -401,8 +443,10 @@ static int export_last_tree(struct exporter *x, const struct listing *tree)
 /* Writes the whole stream, by the three steps at the top of this file. */
 static int export_run(struct exporter *x)
 {
+	static char buffer[1 << 16]; /* The size of a pipe. Each write may wake up its reader. */
 	struct listing tree = {0};
 
+	setvbuf(stdout, buffer, _IOFBF, sizeof(buffer));
 	puts(FAST_IMPORT_BEGIN);
 	int status = x->oldest > 1 ? export_first_tree(x) : CTL_DONE;
 	if (status == CTL_DONE)
@@ -458,6 +502,7 @@ static int ctl_export(struct ctl *ctl)
 	client_call_done(&call);
 	if (status == CTL_DONE && (status = cuts_read(ctl, x.path, &x.cuts)) == CTL_DONE)
 		status = export_run(&x);
+	prefetch_clear(&x.contents);
 	writer_free(&x.cuts);
 	for (struct export_name *n; (n = x.names); free(n))
 		x.names = n->next;

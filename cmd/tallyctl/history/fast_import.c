@@ -129,7 +129,10 @@ static void fast_import_path(const char *path)
 {
 	putchar('"');
 	for (const unsigned char *at = (const unsigned char *)path; *at; at++)
-		printf(*at < ' ' || strchr("\"\\", *at) ? "\\%03o" : "%c", *at);
+		if (*at < ' ' || strchr("\"\\", *at))
+			printf("\\%03o", *at);
+		else
+			putchar(*at);
 	puts("\"");
 }
 

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-int replay(struct ctl *ctl, struct span path, uint64_t after, uint64_t last,
+int replay(struct ctl *ctl, struct span path, uint64_t after, uint64_t last, unsigned rounds,
 	   int (*fn)(void *ctx, const struct log_event *e), void *ctx)
 {
 	struct client_call *pages = NULL;
@@ -21,15 +21,18 @@ int replay(struct ctl *ctl, struct span path, uint64_t after, uint64_t last,
 		status = ctl_call(ctl, &pages[count], &r);
 		more = status == CTL_DONE && log_request_advance(&r, &pages[count].response);
 	}
-	while (count-- > 0) {
-		const struct response *page = &pages[count].response;
+	for (size_t left = rounds * count; left-- > 0 && status == CTL_DONE;) {
+		const struct response *page = &pages[left % count].response;
 		for (uint32_t i = page->kvs_count; i > 0 && status == CTL_DONE; i--) {
 			struct log_event e = log_event_decode(&page->kvs[i - 1]);
 			e.author.own_save |= author_is_etcd_client(&e.author); /* Never group it. */
 			status = fn(ctx, &e);
 		}
-		client_call_done(&pages[count]);
+		if (status == CTL_DONE && left > 0 && left % count == 0)
+			status = fn(ctx, NULL);
 	}
+	while (count-- > 0)
+		client_call_done(&pages[count]);
 	free(pages);
 	return status;
 }

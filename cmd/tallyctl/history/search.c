@@ -1,5 +1,5 @@
-/* The filters of `tallyctl log`. They run in tallyctl, so a search costs the node only short
- * requests.
+/* The filters of `tallyctl log`. They run in tallyctl. The node only saves work: it omits changes
+ * that surely fail, and counts the text of -S, so that the files need no download.
  *
  * -S follows `git log -S`: a change matches if the number of occurrences of the text in the file
  * differs before and after. Binary files and the targets of symlinks are searched too. A deleted
@@ -12,6 +12,7 @@
 #include "cmd/tallyctl/progress.h"
 #include "cmd/tallyctl/revision_arg.h"
 #include "store/health/report.h"
+#include "store/history/occurrences.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -94,6 +95,22 @@ static bool search_excludes(const struct search *s, struct span key)
 	return false;
 }
 
+/* A longer text than any message or name might not fit into a request. */
+static struct span search_hint(const char *text)
+{
+	return span_of_string(text && strlen(text) <= MVCC_MESSAGE_MAX ? text : "");
+}
+
+struct change_filter search_filter(const struct ctl_log_options *o)
+{
+	if (o->node) /* search_report must learn of this node's changes, whoever made them. */
+		return (struct change_filter){.node = search_hint(o->node)};
+	/* A uid is one of this machine, which the node may know under another number. */
+	const bool is_uid = o->user && ctl_number_parse(o->user, &(uint64_t){0});
+	return (struct change_filter){.message = search_hint(o->grep),
+				      .user = search_hint(is_uid ? NULL : o->user)};
+}
+
 /* Counts a change, and returns true if it passes --user, --node and --grep. */
 static bool search_admits(struct search *s, const struct name_change *c)
 {
@@ -116,33 +133,21 @@ static bool search_admits(struct search *s, const struct name_change *c)
 struct scan {
 	int error; /* 0, -ENOENT if there was no file, or -ENODATA if its history was deleted. */
 	uint64_t count;
+	bool has_digest; /* True if the version was downloaded. */
 	uint8_t digest[crypto_generichash_BYTES_MIN];
 };
 
-/* Counts the occurrences that do not overlap. Keeps only the bytes of `window` in which another
- * may begin, for the next part to continue. */
-static uint64_t search_count(struct writer *window, const char *text)
-{
-	const size_t size = strlen(text);
-	const uint8_t *at = window->data, *end = at + window->size, *found;
-	uint64_t count = 0;
-
-	for (; (found = memmem(at, (size_t)(end - at), text, size)); at = found + size)
-		count++;
-	window->size = MIN((size_t)(end - at), size - 1);
-	memmove(window->data, end - window->size, window->size);
-	return count;
-}
-
 /* Reads one version of a file part by part, so that its size does not matter. */
-static int search_scan(struct search *s, struct span key, uint64_t revision, struct scan *out)
+static int search_download(struct search *s, struct span key, uint64_t revision, struct scan *out)
 {
 	struct rpc_request r = {
 		.type = REQUEST_GET, .key = key, .rev = revision, .reads_part = true};
+	const struct span text = span_of_string(s->ctl->options->log.search);
 	struct writer window = {0};
 	crypto_generichash_state hash;
 	int status = CTL_DONE;
 
+	*out = (struct scan){.has_digest = true};
 	crypto_generichash_init(&hash, NULL, 0, sizeof(out->digest));
 	for (bool more = true; more; search_progress(s)) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
@@ -155,7 +160,7 @@ static int search_scan(struct search *s, struct span key, uint64_t revision, str
 		if (more) {
 			crypto_generichash_update(&hash, part->value.data, part->value.size);
 			writer_raw(&window, part->value.data, part->value.size);
-			out->count += search_count(&window, s->ctl->options->log.search);
+			out->count += occurrences_in_window(&window, text);
 			r.offset += part->value.size;
 			more = r.offset < part->size;
 		}
@@ -164,6 +169,52 @@ static int search_scan(struct search *s, struct span key, uint64_t revision, str
 	crypto_generichash_final(&hash, out->digest, sizeof(out->digest));
 	writer_free(&window);
 	return status;
+}
+
+/* Gets the count in one version from the node, or else downloads it. */
+static int search_scan(struct search *s, struct span key, uint64_t revision, struct scan *out)
+{
+	const struct kv *kv;
+	const int status = prefetch_get(s->ctl, &s->counts, key, revision, &kv);
+
+	if (status == CTL_DONE && !kv)
+		return search_download(s, key, revision, out);
+	if (kv)
+		*out = (struct scan){.error = kv->mode ? 0 : -ENOENT, .count = kv->occurrences};
+	search_progress(s);
+	return status;
+}
+
+static void search_expect(struct search *s, struct span key, uint64_t revision)
+{
+	s->counts.text = span_of_string(s->ctl->options->log.search);
+	if (s->counts.text.size <= PROTOCOL_KEY_MAX)
+		prefetch_add(&s->counts, key, revision);
+}
+
+/* Returns true if -S must read one side of a change. */
+static bool search_reads(const struct search *s, const struct name_change *c, int side)
+{
+	const char *text = s->ctl->options->log.search;
+
+	return text && c->entry[side].size >= strlen(text) &&
+	       c->aspects & (ASPECT_TYPE | ASPECT_CONTENT | ASPECT_ADDED | ASPECT_DELETED);
+}
+
+/* The new side always comes first, because the node stores the old one as a delta against it. */
+void search_expect_change(struct search *s, const struct name_change *c)
+{
+	for (int side = NEW; side >= OLD; side--)
+		if (search_reads(s, c, side))
+			search_expect(s, c->entry[side].key, c->revision[side]);
+}
+
+void search_expect_revision(struct search *s, const struct log_event *e)
+{
+	if (!s->ctl->options->log.search)
+		return;
+	search_expect(s, e->to.size > 0 ? e->to : e->key, e->revision);
+	search_expect(s, e->to.size > 0 ? e->to : e->key, e->revision - 1);
 }
 
 /* The result of -S for one change. */
@@ -186,14 +237,19 @@ static int search_change(struct search *s, const struct name_change *c, struct f
 {
 	int status = CTL_DONE;
 
-	if (!(c->aspects & (ASPECT_TYPE | ASPECT_CONTENT | ASPECT_ADDED | ASPECT_DELETED)))
-		return CTL_DONE;
-	for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
-		if (c->entry[side].size >= strlen(s->ctl->options->log.search))
+	for (int side = NEW; side >= OLD && status == CTL_DONE; side--)
+		if (search_reads(s, c, side))
 			status = search_scan(s, c->entry[side].key, c->revision[side],
 					     &f->sides[side]);
 	search_judge(s, f);
 	return status;
+}
+
+/* Gets the digest of one side, which only the search for renames needs. */
+static int search_digest(struct search *s, const struct name_change *c, int side, struct scan *scan)
+{
+	return scan->has_digest ? CTL_DONE
+				: search_download(s, c->entry[side].key, c->revision[side], scan);
 }
 
 /* Cancels each pair of a deleted and an added file that have the same count, and are alike. */
@@ -206,11 +262,14 @@ static int search_cancel_renames(struct search *s, const struct name_change *c, 
 		unsigned compared = 0;
 		for (uint32_t j = 0; j < count && f[i].matches && c[i].aspects & ASPECT_ADDED;
 		     j++) {
-			const struct scan *old = &f[j].sides[OLD], *new = &f[i].sides[NEW];
+			struct scan *old = &f[j].sides[OLD], *new = &f[i].sides[NEW];
 			enum likeness likeness = LIKENESS_NONE;
 			if (!f[j].matches || !(c[j].aspects & ASPECT_DELETED) ||
 			    old->count != new->count)
 				continue;
+			if ((status = search_digest(s, &c[j], OLD, old)) != CTL_DONE ||
+			    (status = search_digest(s, &c[i], NEW, new)) != CTL_DONE)
+				return status;
 			if (memcmp(old->digest, new->digest, sizeof(old->digest)) == 0)
 				likeness = LIKENESS_SAME;
 			else if (wanted == LIKENESS_SIMILAR && compared++ < RENAME_CANDIDATES_MAX)
@@ -261,10 +320,12 @@ int search_revision(struct search *s, const struct name_change *c, struct span t
 	*matches = search_admits(s, c) && !(search_excludes(s, c->key) && search_excludes(s, key));
 	if (!*matches || !s->ctl->options->log.search)
 		return CTL_DONE;
-	int status = search_scan(s, key, c->revision[NEW] - 1, &f.sides[OLD]);
+	int status = search_scan(s, key, c->revision[NEW], &f.sides[NEW]);
+	if (status == CTL_DONE)
+		status = search_scan(s, key, c->revision[NEW] - 1, &f.sides[OLD]);
 	/* A rename changes nothing, unless it replaces another file. */
-	if (status == CTL_DONE && !(to.size > 0 && f.sides[OLD].error == -ENOENT))
-		status = search_scan(s, key, c->revision[NEW], &f.sides[NEW]);
+	if (to.size > 0 && f.sides[OLD].error == -ENOENT)
+		f.sides[NEW] = f.sides[OLD];
 	search_judge(s, &f);
 	*matches = status == CTL_DONE && f.matches;
 	return status;

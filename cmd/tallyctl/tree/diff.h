@@ -3,7 +3,7 @@
 #ifndef TALLY_CMD_TALLYCTL_TREE_DIFF_H
 #define TALLY_CMD_TALLYCTL_TREE_DIFF_H
 
-#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/tree/prefetch.h"
 #include "store/history/change.h"
 
 #include <stdio.h>
@@ -20,8 +20,10 @@ bool diff_is_text(const struct writer *content);
 
 /* Prints a change as `tallyctl diff` does, but under the name `shown`. */
 void diff_print_change(const struct name_change *c, struct span shown);
-/* Prints the changed lines of a change. */
-int diff_print_change_lines(struct ctl *ctl, const struct name_change *c);
+/* Prints the changed lines of a change. Unless `p` is NULL, it may have the two versions. */
+int diff_print_change_lines(struct ctl *ctl, const struct name_change *c, struct prefetch *p);
+/* Announces the versions that diff_print_change_lines will read. */
+void diff_expect_change(const struct name_change *c, struct prefetch *p);
 /* Prints a unified diff of two texts. Its two header lines have `name`, a tab and a label. A side
  * without a label does not exist, which patch(1) expects as /dev/null. */
 void diff_print_lines(struct span name, const char *const labels[SIDES],
@@ -36,5 +38,8 @@ json_t *diff_change_json(const struct name_change *c);
 void diff_set_mode(json_t *object, uint32_t mode);
 /* Appends the content that a file had at a revision to `to`. */
 int diff_download(struct ctl *ctl, struct span key, uint64_t revision, struct writer *to);
+/* Does the same through `p`, which may be NULL. */
+int diff_download_with(struct ctl *ctl, struct prefetch *p, struct span key, uint64_t revision,
+		       struct writer *to);
 
 #endif

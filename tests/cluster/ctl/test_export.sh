@@ -304,3 +304,26 @@ export_refuses_other_users_and_unknown_paths() {
 	expect_failure 1 'no such path is in the history' ctl export ap
 	expect_failure 2 'has no --json' ctl export app --json
 }
+
+# Prints how many requests of one type n1 has answered.
+requests() {
+	sed -n "s/^tallyfs_client_requests_total{type=\"$1\"} //p" $m1/@metrics | grep . || echo 0
+}
+
+# TEST: cluster_up 2 allow_other,timeout=30s,writeback_idle=0
+old_versions_are_read_and_searched_in_batches() {
+	mkdir $m1/app
+	for i in $(seq 20); do
+		seq $((2 * i - 1)) >$m1/app/f
+		seq $((2 * i)) >$m2/app/f
+	done
+	before=$(requests get)
+	ctl log app -p | grep -c '^+[0-9]' | output_is 40
+	ctl log app -S 0 | wc -l | output_is 4
+	ctl log --all -S 0 | wc -l | output_is 4
+	ctl blame app/f | cut -d' ' -f1 | uniq | wc -l | output_is 40
+	import app repository
+	git -C repository rev-list --count main | output_is 40
+	[ $(($(requests get) - before)) -lt 10 ] || wrong "versions were read one by one"
+	[ $(requests versions) -gt 0 ] || wrong "no batch was counted"
+}

@@ -246,7 +246,7 @@ static void request_type_numbers_are_stable(void **state)
 		"member add,member promote,member remove,move-leader,snapshot,token,log,tree,"
 		"revision,draft,member-update,saves,mirror reset,mirror issue,mirror key,"
 		"mirror revoke,mirror list,register,registry,etcd-auth,etcd-auth disable,locks,"
-		"member down,cut plan,cut,accounts,bind,owner survey,");
+		"member down,cut plan,cut,accounts,bind,owner survey,versions,");
 	writer_free(&names);
 }
 
@@ -261,6 +261,7 @@ static void mirror_serves_only_reads_and_its_own_reset(void **state)
 		[REQUEST_REVISION] = true, [REQUEST_FLEET] = true,
 		[REQUEST_HEALTH] = true,   [REQUEST_MIRROR_RESET] = true,
 		[REQUEST_ACCOUNTS] = true, [REQUEST_OWNER_SURVEY] = true,
+		[REQUEST_VERSIONS] = true,
 	};
 	for (uint8_t type = 1; type < REQUEST_TYPES; type++)
 		if (request_info(type) != request_info(0))

@@ -66,6 +66,7 @@ static const struct history {
 
 static int64_t now_ns;
 static struct answer answer;
+static struct change_filter filter; /* query_changes sends it. */
 static struct name_change changes[CHANGES_MAX];
 
 /* Applies a command 10 ms after the previous one. */
@@ -138,7 +139,8 @@ static uint32_t query_changes(struct world *w, enum change_question question, co
 	struct response response;
 	answer_clear(&answer);
 	answer.head.revision = rev ? rev : mvcc_revision(w->m);
-	const struct rpc_request r = {.key = text(path), .query.question = question};
+	const struct rpc_request r = {.key = text(path),
+				      .query = {.question = question, .filter = filter}};
 	assert_int_equal(handler_saves(w->m, &r, &answer), 0);
 	response_encode_head(&message, &answer.head);
 	size_t head_size = message.size;
@@ -489,6 +491,53 @@ static void a_save_whose_beginning_was_compacted_is_not_undone(void **state)
 	}
 }
 
+static void the_saves_of_a_busy_directory_do_not_each_search_its_keys(void **state)
+{
+	enum { KEYS = 3200, SAVES = 500 };
+	struct world w;
+	struct save s;
+	char key[32];
+	(void)state;
+	start_with_old_file_then(&w, "wait");
+	for (int i = 0; i < KEYS; i++) {
+		snprintf(key, sizeof(key), "d/%d", i);
+		assert_int_equal(put_file(&w, key, "x"), 0);
+	}
+	for (int i = 0; i < SAVES; i++)
+		play(&w, "wait; write f new");
+	struct save_walk walk = {
+		.m = w.m, .path = text("d"), .at = {mvcc_revision(w.m), 0}, .bytes_max = 4096};
+	for (int i = 0; i < SAVES; i++) {
+		assert_int_equal(save_read(&walk, &s), 0);
+		assert_int_equal(s.count, 1);
+		save_done(&s);
+	}
+	assert_in_range(walk.work, 0, 10 * SAVES); /* One search costs 100. */
+	world_end(&w);
+}
+
+/* The client needs the first change to tell a mistyped path, and a file's to follow its renames. */
+static void a_filter_spares_the_first_save_and_the_changes_of_the_path_itself(void **state)
+{
+	struct world w;
+	(void)state;
+	start_with_old_file_then(&w, "mkdir s; wait; create s/a 1; wait; write s/a 2; wait; "
+				     "write s/a 3; wait; write s/a 4");
+	assert_int_equal(query_changes(&w, ASK_LOG, "d/s", 0), 5);
+	filter = (struct change_filter){.node = text("n1")};
+	assert_int_equal(query_changes(&w, ASK_LOG, "d/s", 0), 5);
+	/* The authors have no recorded name, so only the client can judge them. */
+	filter = (struct change_filter){.user = text("ann")};
+	assert_int_equal(query_changes(&w, ASK_LOG, "d/s", 0), 5);
+	filter = (struct change_filter){.message = text("ticket")};
+	assert_int_equal(query_changes(&w, ASK_LOG, "d/s/a", 0), 4);
+	assert_int_equal(query_changes(&w, ASK_LOG, "d/s", 0), 2);
+	assert_int_equal(changes[0].revision[NEW], mvcc_revision(w.m));
+	assert_true(span_is(changes[1].key, "d/s"));
+	filter = (struct change_filter){0};
+	world_end(&w);
+}
+
 static int end(void **state)
 {
 	(void)state;
@@ -508,6 +557,8 @@ int main(void)
 		cmocka_unit_test(write_by_another_user_is_a_separate_save_and_blocks_the_undo),
 		cmocka_unit_test(a_file_is_never_undone_beyond_its_previous_content),
 		cmocka_unit_test(finding_a_directorys_last_save_does_not_scan_later_revisions),
+		cmocka_unit_test(the_saves_of_a_busy_directory_do_not_each_search_its_keys),
+		cmocka_unit_test(a_filter_spares_the_first_save_and_the_changes_of_the_path_itself),
 		cmocka_unit_test(mvcc_history_part_returns_a_prefix_of_the_history),
 		cmocka_unit_test(a_version_that_the_reader_cannot_open_is_never_compared),
 	};
