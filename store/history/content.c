@@ -3,10 +3,12 @@
  * revision of the version that it visits, and `revision` that of its result. */
 #include "store/history/content.h"
 
+#include "store/mvcc/copy.h"
 #include "store/mvcc/cut.h"
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 /* Once a request has made this many reads of history, it compares no more file content. The search
@@ -16,16 +18,29 @@
  * file's past contents only if it lasted this long. */
 #define EMPTY_LASTS_NS INT64_C(1000000000)
 
+/* Returns true if two versions of one file have the very same stored block. */
+static bool content_shares_block(struct mvcc *m, const struct record *a, const struct record *b,
+				 uint32_t block)
+{
+	struct mvcc_block x, y;
+
+	return a->ino == b->ino && mvcc_get_block(m, a, block, NULL, &x) == 0 &&
+	       mvcc_get_block(m, b, block, NULL, &y) == 0 && x.main == y.main;
+}
+
+/* `b` is read first, because an older block is stored as a delta against the newer one. */
 static int content_compare_blocks(struct mvcc *m, const struct record *a, const struct record *b,
 				  uint64_t *work)
 {
 	uint8_t x[MVCC_BLOCK_BYTES], y[MVCC_BLOCK_BYTES];
 
 	for (uint64_t at = 0; at < a->size; at += sizeof(x)) {
-		ssize_t size = mvcc_read(m, a, at, x, sizeof(x));
-		if (size < 0 || (size = mvcc_read(m, b, at, y, sizeof(y))) < 0)
+		*work += 2 * (MIN(a->size - at, sizeof(x)) / HISTORY_BYTES_PER_WORK + 1);
+		if (content_shares_block(m, a, b, (uint32_t)(at / sizeof(x))))
+			continue;
+		ssize_t size = mvcc_read(m, b, at, y, sizeof(y));
+		if (size < 0 || (size = mvcc_read(m, a, at, x, sizeof(x))) < 0)
 			return (int)size;
-		*work += 2 * ((size_t)size / HISTORY_BYTES_PER_WORK + 1);
 		if (memcmp(x, y, (size_t)size) != 0)
 			return 0;
 	}
