@@ -261,8 +261,10 @@ int setup_repeat(struct setup *s, const char *mountpoint)
 		return status;
 	/* A node that has no data yet starts later, with the checks of a first start. */
 	char name[STORE_NAME_MAX];
-	const bool exists = daemon_runs(s->config.data) || store_read_name(s->config.data, name);
-	status = exists ? restart(s) : setup_save(s);
+	const bool was_running = daemon_runs(s->config.data);
+	status = was_running || store_read_name(s->config.data, name) ? restart(s) : setup_save(s);
+	if (status == CTL_DONE && !was_running)
+		s->in_outage = sets_options_in_outage(s);
 	if (status == CTL_DONE)
 		ctl_print_step(&s->ctl, "The node now uses the new configuration.%s",
 			       s->in_outage ? " It had no quorum before; see tallyctl status."

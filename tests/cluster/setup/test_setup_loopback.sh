@@ -308,4 +308,10 @@ setting_an_option_succeeds_without_a_quorum() {
 		expect_said "$words .* no quorum"
 	done
 	expect_file b/shared/flag on
+	# The same holds if the command has to start the node.
+	kill $(cut -d' ' -f1 b/data/lock)
+	flock b/data/lock true
+	quietly $ctl --timeout 3s join --no-service --data b/data --config b/conf -o noexec
+	expect_said 'now uses .* no quorum'
+	expect_file b/shared/flag on
 }
