@@ -150,12 +150,19 @@ static bool lacks_newline(const struct writer *text)
 	return text->size > 0 && text->data[text->size - 1] != '\n';
 }
 
-/* Returns true if the first line ends with CRLF. */
-static bool has_crlf(const struct writer *text)
+/* As in git, that is CRLF only if no input's first line ends with a plain LF. */
+static const char *choose_newline(const struct writer *const texts[])
 {
-	const uint8_t *end = text->size ? memchr(text->data, '\n', text->size) : NULL;
+	const char *newline = "\n";
 
-	return end && end > text->data && end[-1] == '\r';
+	for (int i = YOURS; i <= SHARED; i++) {
+		const uint8_t *end =
+			texts[i]->size ? memchr(texts[i]->data, '\n', texts[i]->size) : NULL;
+		if (end && (end == texts[i]->data || end[-1] != '\r'))
+			return "\n";
+		newline = end ? "\r\n" : newline;
+	}
+	return newline;
 }
 
 /* Reads the output of diff3 from `fd`, and gives its markers the line end `newline`. Returns true
@@ -185,7 +192,7 @@ static bool read_merged(int fd, const char *newline, struct writer *out)
 int merge_write(const struct merge *m, const struct writer *shared, const char *file)
 {
 	const struct writer *texts[] = {&m->texts[NEW], &m->texts[OLD], shared};
-	const char *newline = has_crlf(texts[YOURS]) || has_crlf(shared) ? "\r\n" : "\n";
+	const char *newline = choose_newline(texts);
 	const bool yours_decides = lacks_newline(texts[YOURS]) != lacks_newline(texts[BASE]);
 	struct writer merged = {0};
 	char names[FILES][NAME_BYTES];

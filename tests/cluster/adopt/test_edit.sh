@@ -428,6 +428,7 @@ a_merge_keeps_line_ends_and_puts_each_marker_on_its_own_line() {
 		'a\r\n<<<<<<< yours\r\n2\r\n=======\r\n3\r\n>>>>>>> shared\r\n'
 	expect_merge '1\nb\nc' '2\nb\nc' '3\nb\nc' \
 		'<<<<<<< yours\n2\n=======\n3\n>>>>>>> shared\nb\nc'
+	expect_merge '1\n' '2\n' '3\r\n' '<<<<<<< yours\n2\n=======\n3\r\n>>>>>>> shared\n'
 	expect_merge 'a\nb\nc' 'A\nb\nc' 'a\nb\nC' 'A\nb\nC'
 	expect_merge 'a\r\nb\r\nc' 'A\r\nb\r\nc' 'a\r\nb\r\nC' 'A\r\nb\r\nC'
 	expect_merge 'a\nb\nc' 'a\nb\nc\n' 'A\nb\nc' 'A\nb\nc\n'
