@@ -29,6 +29,21 @@ a_copy_can_be_named_after_the_time() {
 	expect_output one cat $m1/d/app@$time
 }
 
+# mkdir(2) and symlink(2) fail in the kernel once a lookup has found the old version.
+# TEST: cluster_up 2 allow_other,timeout=30s
+a_directory_or_link_gets_such_a_name_by_a_rename() {
+	save_app
+	expect_failure 1 'File exists' mkdir $m1/d@$time
+	cp -a $m1/d $m1/new
+	echo real >$m1/new/app
+	mv -T $m1/new $m1/d@$time
+	expect_output real cat $m1/d@$time/app
+	ln -s elsewhere $m1/d/new
+	mv -T $m1/d/new $m1/d/app@$time
+	expect_output elsewhere readlink $m2/d/app@$time
+	expect_output one cat $m2/d/app
+}
+
 # TEST: cluster_up 1 allow_other,timeout=30s
 only_replacing_such_a_name_hides_the_old_version() {
 	save_app
