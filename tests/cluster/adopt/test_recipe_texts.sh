@@ -25,6 +25,7 @@ cron_refuses_crlf_and_utf_16_by_name() {
 	mkdir jobs
 	expect_failure 1 CRLF cron_with '* * * * * root true\r\n'
 	expect_failure 1 CRLF cron_with '# caf\351\n* * * * * root echo caf\351\r\n'
+	expect_failure 1 '(CR)' cron_with '# a comment\r* * * * * root true\r'
 	expect_failure 1 NUL cron_with '\377\376*\000 \000'
 	expect_failure 1 BOM cron_with '\357\273\277* * * * * root true\n'
 }
