@@ -94,7 +94,8 @@ const char *setting_check_pattern(const char *pattern)
 	if (strlen(pattern) >= 2 * NAME_MAX)
 		return "it is too long for a name";
 	if (strchr(pattern, '/'))
-		return "a pattern matches names at any depth, not paths: leave out the slash";
+		return "a pattern matches names at any depth, not paths: write a name without a "
+		       "slash";
 	if (strstr(pattern, NO_BREAK_SPACE) || strstr(pattern, BYTE_ORDER_MARK))
 		return "it has an invisible character, as from a web page: type it again";
 	/* Word processors make quotes in the range U+2018 to U+201F. */

@@ -9,6 +9,7 @@
 #include "store/tables/draft.h"
 #include "store/tables/lease.h"
 
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -132,25 +133,6 @@ bool option_append(const struct option_value *v, size_t max)
 	return count < max;
 }
 
-/* Rejects an --exclude pattern with a slash, because patterns match file names and not paths. The
- * message suggests a corrected pattern only for trailing slashes, since one component of a longer
- * path would match too many files. */
-static void option_refuse_slash(struct command_line *line, const char *text)
-{
-	size_t size = strcspn(text, "/");
-	bool trailing = size > 0 && text[size + strspn(text + size, "/")] == '\0';
-	const char *rule = "--exclude matches names at any depth, not paths";
-
-	if (line->wrong[0])
-		return;
-	if (trailing)
-		snprintf(line->wrong, sizeof(line->wrong), "%s: write --exclude '%.*s'", rule,
-			 (int)size, text);
-	else
-		snprintf(line->wrong, sizeof(line->wrong),
-			 "%s: write a name without a slash instead of \"%s\"", rule, text);
-}
-
 /* Quotes get this far from OPTIONS= of a unit, which no shell has read. */
 bool option_parse_exclude(const struct option_value *v)
 {
@@ -162,8 +144,14 @@ bool option_parse_exclude(const struct option_value *v)
 	if ((size_t)snprintf(pattern, sizeof(*patterns), "%s", v->text) >= sizeof(*patterns))
 		return false;
 	const char *wrong = setting_unquote(pattern);
-	if (strchr(pattern, '/'))
-		option_refuse_slash(v->line, pattern);
+	/* Only trailing slashes get a corrected pattern, since one component of a longer path would
+	 * match too many files. */
+	if (fnmatch("+([!/])+(/)", pattern, FNM_EXTMATCH) == 0) {
+		snprintf(what, sizeof(what),
+			 "matches names at any depth, not paths: write --exclude '%.*s'",
+			 (int)strcspn(pattern, "/"), pattern);
+		option_error(v->line, what, v->name);
+	}
 	if (wrong || (wrong = setting_check_pattern(pattern))) {
 		snprintf(what, sizeof(what), "%.40s: %s", v->text, wrong);
 		option_error(v->line, what, v->name);
