@@ -208,7 +208,10 @@ static void tallyctl_needs_the_secret_over_tcp(void **state)
 	assert_get_of_f(tcp, write_secret(c, "quoted", "\"what only one of us knows\"\r\n"), FAILS,
 			"", "has quotes");
 	const char *wide = write_secret(c, "wide", "");
-	assert_int_equal(system(formatted("iconv -t UTF-16 %s >%s", ours, wide)), 0);
+	static const uint16_t utf16[] = u"\ufeffwhat only one of us knows";
+	FILE *file = fopen(wide, "w");
+	assert_int_equal(fwrite(utf16, sizeof(utf16) - sizeof(*utf16), 1, file), 1);
+	fclose(file);
 	assert_get_of_f(tcp, wide, FAILS, "", "in UTF-16");
 	assert_get_of_f(c->nodes[N1].data, NO_SECRET, SUCCEEDS, "value", "");
 	/* The secret's path can come from the environment. A file that other users can read is
