@@ -325,9 +325,9 @@ def check_mount_options():
                 same(f"tallyfs -h, default of {name}",
                      find(rf"\b{name}=.*(?:\n   .*)?[( ]({default})[,;)]", MOUNT_HELP), {default})
             if name in CHOICES:
-                same(f"options.md, {name}", find(r"`(\w+)`", meaning), CHOICES[name])
+                same(f"options.md, {name}", find(r"`([\w-]+)`", meaning), CHOICES[name])
                 same(f"tallyfs.8, {name}",
-                     find(r"[=|](\w+)", man[name].split("\n")[0]), CHOICES[name])
+                     find(r"[=|]([\w-]+)", man[name].split("\n")[0]), CHOICES[name])
 
 
 def check_pages():
@@ -502,7 +502,8 @@ class Fish:
         same(f"fish, {line} {typed}", {word.rstrip("=") for word in found}, wanted)
 
     def completes(self, line, rest):
-        same(f"fish, {line}", self.candidates(line), {shlex.split(line + rest)[-1]})
+        same(f"fish, {line}", os.path.commonprefix(list(self.candidates(line))),
+             shlex.split(line + rest)[-1])
 
 
 def check_completion(shell):
@@ -517,7 +518,10 @@ def check_completion(shell):
     shell.offers("tallyfs a b -o", "", MOUNT_OPTIONS)
     for name, values in CHOICES.items():
         for value in values:
-            shell.completes(f"tallyfs a b -o ro,{name}={value[:2]}", value[2:])
+            # "names-now" has to be typed beyond "names".
+            typed = max([2, *(len(other) + 1 for other in values - {value}
+                              if value.startswith(other))])
+            shell.completes(f"tallyfs a b -o ro,{name}={value[:typed]}", value[typed:])
     shell.completes("tallyfs a b -o listen=h:1,ro,quo", "ta=")
     shell.completes("tallyfs a b -o secret=/dev/nul", "l")
     shell.completes("tallyfs /pro", "c/")
