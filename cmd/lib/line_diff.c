@@ -235,10 +235,10 @@ static struct line_diff without_equal_ends(const struct line_diff *d, struct spa
 	if (head + tail == 0 || a.count + b.count > MIDDLE_LINES_MAX ||
 	    occurs_around(&a, from, head, tail) || occurs_around(&b, from, head, tail))
 		return *d;
-	memset(d->from.changed, false, (size_t)d->from.count);
-	memset(d->to.changed, false, (size_t)d->to.count);
-	memset(a.changed, true, (size_t)a.count);
-	memset(b.changed, true, (size_t)b.count);
+	memset(d->from.changed, 0, (size_t)d->from.count);
+	memset(d->to.changed, 0, (size_t)d->to.count);
+	memset(a.changed, 1, (size_t)a.count);
+	memset(b.changed, 1, (size_t)b.count);
 	return (struct line_diff){a, b};
 }
 

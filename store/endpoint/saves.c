@@ -92,6 +92,20 @@ static int saves_log_name(struct save_walk *w, const struct save *s, const struc
 	return result < 0 ? result : 0;
 }
 
+/* Returns false if a revision surely fails a filter. The client has the last word, because only it
+ * knows the names that were not recorded, and the message of an automatic rollback. */
+static bool saves_may_match(const void *filter, const struct author *a, const char *message)
+{
+	const struct change_filter *f = filter;
+	const bool lacks_name = !a->user[0] || (a->login_uid != 0 && !a->login[0]);
+
+	return (f->message.size == 0 || a->undoes_unconfirmed ||
+		memmem(message, strlen(message), f->message.data, f->message.size)) &&
+	       (f->user.size == 0 || lacks_name || span_is(f->user, a->user) ||
+		span_is(f->user, a->login)) &&
+	       (f->node.size == 0 || span_is(f->node, a->node));
+}
+
 /* Returns the last revision that changed the path itself, or UINT64_MAX if it is no directory. Only
  * later ones are filtered, because the client must see each rename of a file that it lists. */
 static uint64_t saves_filter_floor(const struct save_walk *w)
@@ -110,6 +124,7 @@ static int saves_log(struct save_walk *w, const struct rpc_request *r, struct an
 	int error = 0;
 
 	w->work_max = HISTORY_WORK_MAX;
+	w->may_match = saves_may_match;
 	w->filter_floor = saves_filter_floor(w);
 	w->filter_work_max = 2 * PAGE_WORK;
 	while (!error && !w->ended && w->work < PAGE_WORK && !saves_have_enough(r, out) &&

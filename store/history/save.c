@@ -7,7 +7,6 @@
 #include "store/command/tree.h"
 #include "store/mvcc/copy.h"
 #include "store/mvcc/cut.h"
-#include "store/protocol/protocol.h"
 
 #include <errno.h>
 #include <search.h>
@@ -139,20 +138,6 @@ bool save_same_author(const struct author *a, const struct author *b)
 	       strcmp(a->node, b->node) == 0;
 }
 
-/* Returns false if a revision surely fails a filter. The client has the last word, because only it
- * knows the names that were not recorded, and the message of an automatic rollback. */
-static bool save_may_match(const struct change_filter *f, const struct author *a,
-			   const char *message)
-{
-	const bool lacks_name = !a->user[0] || (a->login_uid != 0 && !a->login[0]);
-
-	return (f->message.size == 0 || a->undoes_unconfirmed ||
-		memmem(message, strlen(message), f->message.data, f->message.size)) &&
-	       (f->user.size == 0 || lacks_name || span_is(f->user, a->user) ||
-		span_is(f->user, a->login)) &&
-	       (f->node.size == 0 || span_is(f->node, a->node));
-}
-
 /* Passes over a revision that would begin an unwanted save, without reading its changes. The other
  * saves stay the same, because they have another author or, with a message, stand alone. */
 static bool save_skip_unwanted(const struct reading *r)
@@ -160,8 +145,7 @@ static bool save_skip_unwanted(const struct reading *r)
 	struct save_walk *w = r->walk;
 
 	if (!w->filter || r->save->count > 0 || r->revision <= w->filter_floor ||
-	    w->work >= w->filter_work_max ||
-	    save_may_match(w->filter, &r->author, r->commit.message))
+	    w->work >= w->filter_work_max || w->may_match(w->filter, &r->author, r->commit.message))
 		return false;
 	w->at = (struct rev){r->revision - 1, 0};
 	w->misses++;

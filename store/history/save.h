@@ -12,8 +12,6 @@
 #include "store/command/author.h"
 #include "store/mvcc/mvcc.h"
 
-struct change_filter;
-
 #define SAVE_PAUSE_NS INT64_C(1000000000)
 /* A save changes the same path at most this often, so a program that writes constantly produces
  * many saves rather than one endless one. */
@@ -74,7 +72,8 @@ struct save_walk {
 	uint64_t misses;
 	/* Unless `filter` is NULL, the walk passes over the saves that fail it, as long as they are
 	 * newer than `filter_floor` and `work` is below `filter_work_max`. */
-	const struct change_filter *filter;
+	const void *filter;
+	bool (*may_match)(const void *filter, const struct author *a, const char *message);
 	uint64_t filter_floor, filter_work_max;
 	/* The remaining fields are private to save.c. */
 	size_t keys;       /* At least this many keys are below the path. */
