@@ -122,6 +122,53 @@ int mvcc_view_find(const struct mvcc_view *v, struct span path, uint64_t revisio
 	return error ? error : view_fill_entry(v, &c, path, out);
 }
 
+/* Appends the marks of `n` in [from, *end) to `out`, and lowers *end if there are too many. */
+static void view_copy_marks(const struct index_node *n, uint64_t from, uint64_t *end,
+			    uint32_t count_max, struct writer *out)
+{
+	struct mark one;
+	size_t count;
+	const struct mark *marks = index_marks(n, &one, &count);
+	const size_t first = index_marks_until(marks, count, from - 1);
+	if (count - first > count_max)
+		*end = MIN(*end, marks[first + count_max].main);
+	writer_raw(out, marks + first,
+		   (index_marks_until(marks, count, *end - 1) - first) * sizeof(*marks));
+}
+
+int mvcc_view_path_events(const struct mvcc_view *v, struct span path, uint64_t from, uint64_t *end,
+			  uint32_t count_max, void (*fn)(void *ctx, const struct mvcc_event *e),
+			  void *ctx)
+{
+	struct writer copied = {0};
+	struct copied c = {0};
+	int calls = 0;
+	mvcc_lock_shared(v->m);
+	int error = view_check(v, from - 1);
+	const struct index_node *n = index_find(&v->m->index, path);
+	if (n) {
+		c.type = n->bits & NODE_RETYPED ? TYPE_UNKNOWN : index_node_type(n);
+		view_copy_marks(n, from, end, count_max, &copied);
+	}
+	mvcc_unlock_shared(v->m);
+	const struct mark *marks = (const struct mark *)copied.data;
+	for (size_t i = 0; !error && i < copied.size / sizeof(*marks); i++) {
+		const bool deletes = marks[i].sub & MARK_TOMBSTONE;
+		struct mvcc_entry entry;
+		c.stored = mark_rev(marks[i]);
+		if (marks[i].sub & MARK_TOUCH || (error = view_fill_entry(v, &c, path, &entry)))
+			continue;
+		fn(ctx, &(struct mvcc_event){.type = deletes ? MVCC_EVENT_DELETE : MVCC_EVENT_PUT,
+					     .mode = deletes ? 0 : entry.type,
+					     .deleted_type = deletes ? entry.type : 0,
+					     .rev = c.stored,
+					     .key = path});
+		calls++;
+	}
+	writer_free(&copied);
+	return error ? error : calls;
+}
+
 void mvcc_walk_seek(struct mvcc_walk *w, struct span path)
 {
 	writer_set(&w->from, path.data, path.size);

@@ -25,6 +25,10 @@
 #define ENCODED_BYTES_MAX (16u << 20)
 /* A response leaves this much of ETCD_RESPONSE_BYTES_MAX for its header and the watcher's id. */
 #define HEAD_BYTES 128u
+/* A new watcher that starts this many revisions back first tries the index. */
+#define INDEX_REVISIONS_MIN 32u
+/* After visiting this many keys and events in the index, a round lets other calls run. */
+#define ROUND_INDEX_STEPS 65536u
 
 /* Returns in *out the batch of events that contains `revision`, reading it from the store if
  * needed. *out is NULL if the batch must wait for the next round, as when all slots are in use. */
@@ -49,6 +53,52 @@ static int round_batch(struct watch_round *r, uint64_t revision, struct watch_ro
 	return 0;
 }
 
+static void round_batch_done(struct watch_round_batch *b)
+{
+	for (size_t i = 0; i < b->batch.count; i++) {
+		writer_free(&b->encoded[i][false]); /* The second index is prev_kv. */
+		writer_free(&b->encoded[i][true]);
+	}
+	free(b->encoded);
+	kv_batch_done(&b->batch);
+}
+
+static bool range_serves(const struct watch_round_range *slot, const struct etcd_watcher *w)
+{
+	return (slot->wide || (w->next >= slot->b.batch.from && w->next < slot->b.batch.end)) &&
+	       span_equal(w->range.key, span_of_writer(&slot->key)) &&
+	       span_equal(w->range.end, span_of_writer(&slot->end));
+}
+
+static struct watch_round_range *round_read_range(struct watch_round *r,
+						  const struct etcd_watcher *w)
+{
+	struct watch_round_range *slot = &r->ranges[r->ranges_count++ % WATCH_ROUND_RANGES];
+	round_batch_done(&slot->b);
+	slot->wide = !kv_batch_read_range(&r->space, w->range, w->next, r->revision + 1,
+					  &r->index_steps, &slot->b.batch);
+	slot->b.encoded = xcalloc(slot->b.batch.count + 1, sizeof(*slot->b.encoded));
+	writer_set(&slot->key, w->range.key.data, w->range.key.size);
+	writer_set(&slot->end, w->range.end.data, w->range.end.size);
+	return slot;
+}
+
+/* Returns a batch from the index with the watcher's next events, or NULL if it must wait for the
+ * next round. Otherwise each watcher that reconnects would read the changes of all other keys. */
+static struct watch_round_batch *round_range_batch(struct watch_round *r, struct etcd_watcher *w)
+{
+	struct watch_round_range *slot = r->ranges;
+	while (slot < r->ranges + WATCH_ROUND_RANGES && !range_serves(slot, w))
+		slot++;
+	if (slot == r->ranges + WATCH_ROUND_RANGES)
+		slot = r->index_steps < ROUND_INDEX_STEPS ? round_read_range(r, w) : NULL;
+	/* If permissions changed during the round, the next round must check them first. */
+	if (!slot || guard_view(r->service)->version != r->auth_version)
+		return NULL;
+	w->wide = slot->wide;
+	return w->wide ? NULL : &slot->b;
+}
+
 /* *head is the next revision of the up-to-date watchers. Its batch is read first, so that lagging
  * watchers cannot use up the slots. *head advances past it, or after an error to the end. */
 void watch_round_begin(struct watch_round *r, struct etcd_service *service, uint64_t *head)
@@ -65,13 +115,12 @@ void watch_round_begin(struct watch_round *r, struct etcd_service *service, uint
 
 void watch_round_end(struct watch_round *r)
 {
-	for (struct watch_round_batch *b = r->batches; b < r->batches + r->batches_count; b++) {
-		for (size_t i = 0; i < b->batch.count; i++) {
-			writer_free(&b->encoded[i][false]); /* The second index is prev_kv. */
-			writer_free(&b->encoded[i][true]);
-		}
-		free(b->encoded);
-		kv_batch_done(&b->batch);
+	for (struct watch_round_batch *b = r->batches; b < r->batches + r->batches_count; b++)
+		round_batch_done(b);
+	for (size_t i = 0; i < WATCH_ROUND_RANGES; i++) {
+		round_batch_done(&r->ranges[i].b);
+		writer_free(&r->ranges[i].key);
+		writer_free(&r->ranges[i].end);
 	}
 	writer_free(&r->response);
 	writer_free(&r->cuts);
@@ -245,11 +294,19 @@ static int round_serve_lagging(struct watch_round *r, struct cursor *c, struct e
 int watch_round_serve(struct watch_round *r, struct etcd_call *call, struct etcd_watcher *w)
 {
 	struct cursor c = {0};
-	int error = w->next < r->space.view.floor ? -ENODATA : round_batch(r, w->next, &c.b);
+	const bool lags = w->next + RESPONSE_REVISIONS <= r->revision;
+	int error = w->next < r->space.view.floor ? -ENODATA : 0;
+	const bool is_far =
+		lags || (w->catching_up && w->next + INDEX_REVISIONS_MIN <= r->revision);
+	w->wide &= is_far;
+	if (is_far && !w->wide && w->next > MAX(r->space.view.floor, 1))
+		c.b = round_range_batch(r, w);
+	else if (!error)
+		error = round_batch(r, w->next, &c.b);
 	if (error || !c.b)
 		return error;
 	kv_batch_find(&c.b->batch, &w->range, &c.first_rank, &c.end_rank);
-	if (w->catching_up || w->next + RESPONSE_REVISIONS <= r->revision)
+	if (w->catching_up || lags)
 		return round_serve_lagging(r, &c, call, w);
 	return round_serve_current(r, &c, call, w);
 }

@@ -20,12 +20,15 @@ struct etcd_watcher {
 	/* True while a watcher that started at a past revision has not reached the current one. */
 	bool catching_up;
 	bool active; /* True if events were sent since the last periodic progress notification. */
+	bool wide;   /* True if the range has proved too large to catch up from the index. */
 	char keys[];
 };
 
 /* A round is one pass that serves each watcher once. It reads at most this many batches of events.
  * Its watchers share the batches, and the encoding of each event. */
 #define WATCH_ROUND_BATCHES 4u
+/* A watcher that lags far gets a batch with only its range. The last few of those are shared too. */
+#define WATCH_ROUND_RANGES 8u
 struct watch_round {
 	struct kv_space space;
 	uint64_t revision; /* The store's revision at the start of the round. */
@@ -38,6 +41,13 @@ struct watch_round {
 		struct writer (*encoded)[2];
 	} batches[WATCH_ROUND_BATCHES];
 	uint32_t batches_count;
+	struct watch_round_range {
+		struct watch_round_batch b;
+		struct writer key, end;
+		bool wide; /* True if the range was too large, so that there is no batch. */
+	} ranges[WATCH_ROUND_RANGES];
+	size_t ranges_count; /* The number read so far. The slots are reused in turn. */
+	size_t index_steps;  /* The work of reading them. */
 	size_t encoded_bytes;
 	struct writer response;
 	struct writer cuts; /* The offsets in `response` at which fragments begin, as u64. */

@@ -11,6 +11,9 @@
 #include <sys/stat.h>
 
 #define BATCH_RECORDS 1024u
+/* Visiting a key or an event in the index costs about as much as reading this many records. */
+#define RECORDS_PER_STEP 2u
+#define INDEX_STEPS_MAX 16384u
 
 struct translation {
 	const struct kv_space *space;
@@ -88,7 +91,8 @@ static int events_by_key(const void *left, const void *right)
 			    (*(struct kv_event *const *)right)->key);
 }
 
-/* Points the events at their keys, sorts them by revision, and builds the index by key. */
+/* Points the events at their keys, sorts them by revision, drops those from b->end on, and builds
+ * the index by key. */
 static void batch_sort(struct kv_batch *b)
 {
 	const uint8_t *key = b->keys.data;
@@ -98,9 +102,23 @@ static void batch_sort(struct kv_batch *b)
 		b->by_key[i] = &b->events[i];
 	}
 	qsort(b->events, b->count, sizeof(*b->events), events_by_time);
+	b->count = BISECT(i, b->count, b->events[i].stored.main < b->end);
 	qsort(b->by_key, b->count, sizeof(struct kv_event *), events_by_key);
 	for (size_t i = 0; i < b->count; i++)
 		b->by_key[i]->rank = i;
+}
+
+/* Makes the batch for the revisions in [from, end), and takes over the memory of `t`. */
+static struct kv_batch batch_of(const struct translation *t, uint64_t from, uint64_t end)
+{
+	struct kv_batch b = {.from = from,
+			     .end = end,
+			     .events = (struct kv_event *)t->events.data,
+			     .count = t->events.size / sizeof(struct kv_event),
+			     .keys = t->keys};
+	if (b.count > 0)
+		batch_sort(&b);
+	return b;
 }
 
 /* Reads the events of some whole revisions, from the revision `from` up to out->end (exclusive). */
@@ -120,14 +138,41 @@ int kv_batch_read(const struct kv_space *s, uint64_t from, struct kv_batch *out)
 			  (next.sub > 0 || (first && few && next.main <= newest));
 	}
 	/* The revision at which a store was restored may have no records. */
-	*out = (struct kv_batch){.from = from,
-				 .end = next.main > from ? next.main : from + 1,
-				 .events = (struct kv_event *)t.events.data,
-				 .count = t.events.size / sizeof(struct kv_event),
-				 .keys = t.keys};
-	if (out->count > 0)
-		batch_sort(out);
+	*out = batch_of(&t, from, next.main > from ? next.main : from + 1);
 	return error ? error : t.error;
+}
+
+/* A scan at the revision before `from` also visits the paths that were created or deleted later. A
+ * path with many changes lowers `end`, so earlier paths may have left events beyond it. */
+bool kv_batch_read_range(const struct kv_space *s, struct kv_range range, uint64_t from,
+			 uint64_t end, size_t *steps, struct kv_batch *out)
+{
+	struct translation t = {.space = s};
+	struct writer after = {0};
+	struct kv_scan scan;
+	size_t taken = 0;
+	int found = KV_SCAN_SKIPPED;
+	if (range.end.size == 0) { /* A lookup would find only the spelling of one revision. */
+		writer_raw(&after, range.key.data, range.key.size);
+		writer_u8(&after, 0);
+		range.end = span_of_writer(&after);
+	}
+	kv_scan_begin(&scan, s, &range, from - 1);
+	while (++taken < MIN((end - from) / RECORDS_PER_STEP, INDEX_STEPS_MAX) && !t.error &&
+	       (found = kv_scan_next(&scan)) > 0) {
+		if (!scan.in_range)
+			continue;
+		const int count = mvcc_view_path_events(&s->view, scan.entry.path, from, &end,
+							BATCH_RECORDS, events_translate, &t);
+		if (count < 0)
+			break;
+		taken += (size_t)count;
+	}
+	kv_scan_done(&scan);
+	writer_free(&after);
+	*steps += taken;
+	*out = batch_of(&t, from, end);
+	return found == KV_SCAN_OVER;
 }
 
 /* Returns the number of events whose key sorts before `key`. */

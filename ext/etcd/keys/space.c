@@ -4,7 +4,7 @@
  * A directory is a border if its key, with a slash, is a prefix of the range's start or end. Any
  * other directory lies wholly inside or outside of the range. Among the entries of a border, plain
  * names are in the order of their keys, so one seek passes all that are outside. The names that
- * begin with % have no such order, and are visited one by one. */
+ * begin with % have no such order, so all that begin like the whole range are visited. */
 #include "ext/etcd/keys/space.h"
 
 #include "base/alloc.h"
@@ -212,6 +212,48 @@ static void scan_pass_plain(struct kv_scan *scan, size_t path_size, size_t key_s
 	}
 }
 
+/* Returns the bytes with which all keys of a range begin. The range must not be empty. */
+static struct span range_shared_prefix(const struct kv_range *r)
+{
+	const uint8_t *first = r->key.data, *end = r->end.data;
+	size_t same = 0;
+	while (!kv_range_is_open(r) && same < r->key.size && first[same] == end[same])
+		same++;
+	/* A prefix such as "a/" ends at "a0", which is itself outside of the range. */
+	same += same < r->key.size && same + 1 == r->end.size && first[same] + 1 == end[same];
+	return (struct span){first, same};
+}
+
+/* The current path has an escaped name in a border directory, and is outside the range. Escaping
+ * keeps prefixes, so this seeks to the names that begin as all keys of the range do, or past the
+ * escaped names. Returns false if the name begins so itself. The sizes are as above. */
+static bool scan_pass_escaped(struct kv_scan *scan, size_t path_size, size_t key_size)
+{
+	const struct span border = {scan->entry.path.data, path_size};
+	const struct span name = span_suffix(scan->entry.path, path_size);
+	const struct span shared = range_shared_prefix(&scan->range), end = scan->range.end;
+	struct writer lead = {0};
+	if (shared.size < key_size)
+		return false;
+	struct span segment = span_suffix(shared, key_size);
+	const char *slash = segment.size ? memchr(segment.data, '/', segment.size) : NULL;
+	if (slash)
+		segment.size = (size_t)(slash - (const char *)segment.data);
+	/* A range that ends at KEY\0 and begins with KEY has no other key. */
+	const bool is_file = !slash && end.size == shared.size + 1 &&
+			     ((const char *)end.data)[shared.size] == 0 &&
+			     !kv_range_is_open(&scan->range);
+	kv_segment_escape(segment, is_file ? S_IFREG : S_IFDIR, &lead);
+	if (slash)
+		writer_u8(&lead, '/');
+	const struct span wanted = span_of_writer(&lead), past_escaped = {"&", 1};
+	const bool passes = !space_has_prefix(name, wanted);
+	if (passes)
+		scan_seek(scan, border, span_compare(name, wanted) < 0 ? wanted : past_escaped);
+	writer_free(&lead);
+	return passes;
+}
+
 /* Returns true if the directory in scan->key lies only partly within the range. */
 static bool scan_is_border(const struct kv_scan *scan)
 {
@@ -229,6 +271,8 @@ static void scan_skip(struct kv_scan *scan)
 		size_t key_size = scan->key.size;
 		enum kv_spelling spelling = kv_segment_decode(span_suffix(path, offset), &used,
 							      scan->key_bytes, &scan->key.size);
+		if (spelling != KV_SPELLING_PLAIN && scan_pass_escaped(scan, offset, key_size))
+			return;
 		if (spelling == KV_SPELLING_INVALID || spelling == KV_SPELLING_FILE)
 			return;
 		bool deeper = offset + used < path.size;
@@ -250,6 +294,7 @@ static int scan_single_key(struct kv_scan *scan)
 			    &scan->entry);
 	scan->over = true;
 	scan->key = scan->range.key;
+	scan->in_range = true;
 	return error ? error : scan->entry.type ? KV_SCAN_KEY : KV_SCAN_OVER;
 }
 
@@ -267,9 +312,10 @@ int kv_scan_next(struct kv_scan *scan)
 	}
 	const struct span path = span_suffix(scan->entry.path, space_offset(root));
 	scan->key = (struct span){scan->key_bytes, kv_key_of(path, scan->key_bytes)};
+	scan->in_range = scan->key.size > 0 && kv_range_has(&scan->range, scan->key);
 	if (scan->key.size == 0)
 		return KV_SCAN_SKIPPED;
-	if (!kv_range_has(&scan->range, scan->key))
+	if (!scan->in_range)
 		scan_skip(scan);
 	else if (scan->entry.type == S_IFREG &&
 		 (found = kv_is_hidden(scan->space, scan->entry.path, scan->entry.stored)) <= 0)

@@ -53,6 +53,7 @@ struct kv_scan {
 	/* The fields below describe the current key, until the next kv_scan_next. */
 	struct mvcc_entry entry;
 	struct span key;
+	bool in_range; /* True if the path spells a key of the range, even if it is no file now. */
 	char key_bytes[MVCC_KEY_MAX + 1];
 };
 enum kv_scan_result {

@@ -622,6 +622,134 @@ static void a_range_has_exactly_the_keys_between_its_ends(void **state)
 	writer_free(&expected);
 }
 
+/* Appends the events of `range` in a batch, with their revisions. */
+static void describe_events(const struct kv_batch *b, const struct kv_range *range,
+			    struct writer *out)
+{
+	char line[64];
+	for (const struct kv_event *e = b->events; e < b->events + b->count; e++)
+		if (kv_range_has(range, e->key))
+			writer_raw(out, line,
+				   (size_t)sprintf(line, "%d.%d%c%.*s ", (int)e->stored.main,
+						   (int)e->stored.sub, e->deletes ? '-' : '+',
+						   (int)e->key.size, (const char *)e->key.data));
+}
+
+/* Requires the same events from the index as from the records. Returns the steps in the index. The
+ * end is far in the future, so that the index is always the cheaper way. */
+static size_t assert_index_events(struct world *w, struct kv_range range, uint64_t from)
+{
+	struct kv_space space = {.root = text("r")};
+	struct writer got = {0}, expected = {0};
+	struct kv_batch b;
+	size_t steps = 0;
+	mvcc_view_open(w->m, &space.view);
+	for (uint64_t next = from; next <= mvcc_revision(w->m); kv_batch_done(&b)) {
+		assert_int_equal(kv_batch_read(&space, next, &b), 0);
+		describe_events(&b, &range, &expected);
+		next = b.end;
+	}
+	for (uint64_t next = from; next <= mvcc_revision(w->m); kv_batch_done(&b)) {
+		assert_true(kv_batch_read_range(&space, range, next, 1000000, &steps, &b));
+		describe_events(&b, &everything, &got);
+		next = b.end;
+	}
+	mvcc_view_close(&space.view);
+	writer_u8(&got, 0);
+	writer_u8(&expected, 0);
+	assert_string_equal((char *)got.data, (char *)expected.data);
+	writer_free(&got);
+	writer_free(&expected);
+	return steps;
+}
+
+/* Changes files below "r" in a random way, which may fail. Paths change their type and spelling. */
+static void change_at_random(struct world *w, unsigned *seed)
+{
+	static const char *const paths[] = {"r/a",   "r/b",  "r/%",      "r/a/a", "r/a/b",
+					    "r/b/a", "r/%a", "r/.a.swp", "r/%a=", "out"};
+	const char *one = paths[rand_r(seed) % 10], *other = paths[rand_r(seed) % 10];
+	char key[8], end[8];
+	random_key(seed, key);
+	random_key(seed, end);
+	key[3] = 0;
+	switch (rand_r(seed) % 12) {
+	case 0:
+		TXN(w, "r", DELETE(key, end));
+		break;
+	case 1:
+		TXN(w, "r", DELETE(key, ""), PUT(end, "v", ));
+		break;
+	case 2:
+		rename_with_flags(w, one, other, NO_FLAGS);
+		break;
+	case 3:
+		rename_with_flags(w, one, other, RENAME_EXCHANGE);
+		break;
+	case 4:
+		APPLY(w, .type = COMMAND_SYMLINK, .key = text(one), .key2 = text("a"));
+		break;
+	case 5:
+		put_in_format_8(w, one);
+		break;
+	default:
+		TXN(w, "r", PUT(key, "v", ));
+	}
+}
+
+static void the_index_has_the_same_events_as_the_records(void **state)
+{
+	struct world *w = *state;
+	unsigned seed = 1;
+	char key[8], end[8];
+	for (int i = 0; i < 1000; i++)
+		change_at_random(w, &seed);
+	assert_index_events(w, everything, 2);
+	for (int i = 0; i < 300; i++) {
+		const uint64_t from = 2 + (uint64_t)rand_r(&seed) % (mvcc_revision(w->m) - 1);
+		if (i == 150)
+			restart_store(w);
+		random_key(&seed, key);
+		random_key(&seed, end);
+		key[1 + i % 3] = 0;
+		assert_index_events(w, (struct kv_range){text(key), text(end)}, from);
+		assert_index_events(w, (struct kv_range){.key = text(key)}, from);
+		strcpy(end, key);
+		end[strlen(end) - 1]++;
+		assert_index_events(w, (struct kv_range){text(key), text(end)}, from);
+	}
+}
+
+/* Each "n7" is a key too, so its directory is escaped. "n1" is a prefix of 111 other names. */
+static void reading_the_index_visits_no_escaped_siblings(void **state)
+{
+	struct world *w = *state;
+	char key[16];
+	for (int i = 0; i < 800; i++) {
+		sprintf(key, i < 400 ? "n%d" : "n%d/addr", i % 400);
+		put_key(w, "r", key);
+	}
+	assert_in_range(assert_index_events(w, (struct kv_range){text("n1/"), text("n10")}, 2), 2,
+			16);
+	assert_in_range(assert_index_events(w, (struct kv_range){.key = text("n1")}, 2), 2, 16);
+}
+
+static void a_key_with_many_versions_is_read_in_parts(void **state)
+{
+	struct world *w = *state;
+	struct kv_space space = {.root = text("r")};
+	struct kv_batch b;
+	size_t steps = 0;
+	for (int i = 0; i < 4000; i++)
+		put_key(w, "r", i % 100 == 0 ? "cold" : i % 3 == 0 ? "hot" : "other");
+	assert_index_events(w, (struct kv_range){text("a"), text("i")}, 2);
+	/* All revisions are of this range, so shared batches are cheaper. */
+	mvcc_view_open(w->m, &space.view);
+	assert_false(kv_batch_read_range(&space, everything, 2, mvcc_revision(w->m), &steps, &b));
+	kv_batch_done(&b);
+	mvcc_view_close(&space.view);
+}
+
 /* Pages through a range with and without bookmarks, and requires equal keys and counts. Each page
  * begins after the last key, or with `overlaps` at it. Returns the turns with bookmarks. A bookmark
  * remembers a range's count from the previous page, so that it needn't be counted again. */
@@ -734,6 +862,9 @@ int main(void)
 		TEST(compact_hides_history_from_one_root_and_deletes_none),
 		TEST(a_view_outlives_a_compaction),
 		TEST(a_range_has_exactly_the_keys_between_its_ends),
+		TEST(the_index_has_the_same_events_as_the_records),
+		TEST(reading_the_index_visits_no_escaped_siblings),
+		TEST(a_key_with_many_versions_is_read_in_parts),
 		TEST(paging_returns_the_same_with_and_without_bookmarks),
 		TEST(paging_with_bookmarks_takes_linear_time),
 	};
