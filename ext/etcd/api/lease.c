@@ -106,13 +106,14 @@ static int64_t keep_alive_id(const struct etcd_call *call)
 	return ((const Etcd__LeaseKeepAliveRequest *)call->request)->id;
 }
 
-/* Answers a renewal. An unknown lease gets the TTL 0, and no error. */
+/* Answers the next renewal. An unknown lease gets the TTL 0, and no error. */
 static void keep_alive_answer(struct etcd_call *call, const struct command_result *result)
 {
 	Etcd__ResponseHeader header = etcd_current_header(call->service);
 	Etcd__LeaseKeepAliveResponse response = ETCD__LEASE_KEEP_ALIVE_RESPONSE__INIT;
 	response.header = &header;
-	response.id = keep_alive_id(call);
+	struct etcd_renewals *renewals = call->state;
+	response.id = renewals->ids[renewals->answered++];
 	response.ttl = result->error ? 0 : (int64_t)result->count;
 	if (result->error && result->error != -ENOENT)
 		lease_fail(call, result->error);
@@ -120,14 +121,43 @@ static void keep_alive_answer(struct etcd_call *call, const struct command_resul
 		etcd_call_send(call, &response.base);
 }
 
+/* Adds a further request of the stream to the renewals, unless it would be refused. */
+static bool keep_alive_add(struct etcd_call *call, const ProtobufCMessage *request)
+{
+	const int64_t id = ((const Etcd__LeaseKeepAliveRequest *)request)->id;
+	struct etcd_renewals *renewals = call->state;
+	struct auth_rights rights;
+	if (!lease_is_visible(call->service, id) || guard_identify(call, &rights) ||
+	    !auth_allows_lease(&rights, AUTH_WRITE, store_leases(call->service->store),
+			       (uint64_t)id))
+		return false;
+	renewals->ids[renewals->count++] = id;
+	return true;
+}
+
+/* A client sends the renewals of all its leases on one stream. Those that have arrived share their
+ * round trips to the leader, which would otherwise limit how many leases it can keep alive. */
+static void keep_alive_submit(struct etcd_call *call)
+{
+	const struct etcd_renewals *renewals = call->state;
+	while (renewals->count < ETCD_RENEWALS_MAX && etcd_call_take_request(call, keep_alive_add))
+		continue;
+	struct command *commands = xmalloc(renewals->count * sizeof(*commands));
+	for (uint32_t i = 0; i < renewals->count; i++)
+		commands[i] = lease_command(call, COMMAND_LEASE_KEEPALIVE, renewals->ids[i]);
+	etcd_call_submit_all(call, commands, renewals->count, keep_alive_answer);
+	free(commands);
+}
+
 static void keep_alive_renew(struct etcd_call *call)
 {
-	const struct command c = lease_command(call, COMMAND_LEASE_KEEPALIVE, keep_alive_id(call));
+	*(struct etcd_renewals *)call->state =
+		(struct etcd_renewals){.ids = {keep_alive_id(call)}, .count = 1};
 	/* A renewal is never applied as a log entry, so permissions must be checked here. */
 	if (!require_write_access_to_lease(call, keep_alive_id(call)))
 		return;
 	if (lease_is_visible(call->service, keep_alive_id(call)))
-		etcd_call_submit(call, &c, keep_alive_answer);
+		keep_alive_submit(call);
 	else
 		keep_alive_answer(call, &(struct command_result){.error = -ENOENT});
 }

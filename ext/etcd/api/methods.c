@@ -113,6 +113,7 @@ const struct etcd_method etcd_methods[] = {
 	 .request_type = &etcd__lease_keep_alive_request__descriptor,
 	 .needs = ETCD_NEEDS_USER,
 	 .stream = true,
+	 .state_size = sizeof(struct etcd_renewals),
 	 .request = etcd_lease_keep_alive,
 	 .input_closed = etcd_lease_keep_alive_end},
 	{.name = "etcd_lease_time_to_live",

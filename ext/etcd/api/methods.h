@@ -86,6 +86,7 @@ struct etcd_watch_stream {
 	size_t count;
 	size_t turn; /* The index of the watcher that is served next. */
 	int64_t next_id;
+	int64_t highest_id; /* No watcher of the stream has a higher id. */
 	/* The number of the client's progress requests that are not answered yet. */
 	uint32_t progress_requests;
 	/* A progress request is answered only once all watchers of the stream have reached this
@@ -115,6 +116,14 @@ void etcd_watch_once(struct etcd_call *call, const struct kv_range *range, uint6
 		     void (*then)(struct etcd_call *call));
 
 /* --- Lease --- */
+
+/* The renewals of one stream that wait for the leader together. */
+#define ETCD_RENEWALS_MAX 64u
+struct etcd_renewals {
+	int64_t ids[ETCD_RENEWALS_MAX];
+	uint32_t count;
+	uint32_t answered;
+};
 
 void etcd_lease_grant(struct etcd_call *call);
 void etcd_lease_revoke(struct etcd_call *call);

@@ -141,6 +141,15 @@ void etcd_call_barrier(struct etcd_call *call, void (*then)(struct etcd_call *ca
  * closed meanwhile. The server frees result->reply afterwards. */
 void etcd_call_submit(struct etcd_call *call, const struct command *command,
 		      void (*then)(struct etcd_call *call, const struct command_result *result));
+/* Submits several independent commands at once. When all are done, it calls `then` for each result
+ * in order. `count` must not be 0. */
+void etcd_call_submit_all(struct etcd_call *call, const struct command *commands, uint32_t count,
+			  void (*then)(struct etcd_call *call,
+				       const struct command_result *result));
+/* Offers `takes` the stream's next request, if that had arrived before call->request was delivered.
+ * If it returns true, so does this function, and the method does not get that request again. */
+bool etcd_call_take_request(struct etcd_call *call,
+			    bool (*takes)(struct etcd_call *call, const ProtobufCMessage *request));
 /* Works like etcd_call_submit for any operation of the store. The caller must start the returned
  * operation immediately. */
 struct store_op *etcd_call_await(struct etcd_call *call,

@@ -144,7 +144,7 @@ static void stream_answer_progress(struct etcd_watch_stream *s)
 {
 	const uint64_t newest = watch_revision(s->call);
 	uint64_t revision = newest;
-	for (size_t i = 0; i < s->count; i++) {
+	for (size_t i = 0; i < s->count && s->progress_requests > 0; i++) {
 		revision = MIN(revision, s->watchers[i]->next - 1);
 		if (s->watchers[i]->next > newest + 1)
 			s->progress_requests = 0;
@@ -173,8 +173,7 @@ static bool stream_serve(struct etcd_watch_stream *s, struct watch_round *round)
 		else
 			s->turn++;
 	}
-	if (s->progress_requests > 0)
-		stream_answer_progress(s);
+	stream_answer_progress(s);
 	return lags;
 }
 
@@ -266,7 +265,7 @@ void etcd_watches_tick(struct etcd_watches *all, int64_t now_ns)
 /* Returns the index of the watcher with this id, or s->count. */
 static size_t stream_find(const struct etcd_watch_stream *s, int64_t id)
 {
-	size_t i = 0;
+	size_t i = id > s->highest_id ? s->count : 0;
 	while (i < s->count && s->watchers[i]->id != id)
 		i++;
 	return i;
@@ -340,6 +339,7 @@ static void watch_create(struct etcd_call *call)
 		continue;
 	struct etcd_watcher *w = stream_add(s, &range);
 	w->id = id;
+	s->highest_id = MAX(s->highest_id, id);
 	w->next = r->start_revision == 0 ? revision + 1 : (uint64_t)r->start_revision;
 	w->catching_up = w->next <= revision;
 	w->fragment = r->fragment;
@@ -354,7 +354,10 @@ static void watch_create(struct etcd_call *call)
 	/* Checked only here: a later Compact call deletes no events, so it cancels no watcher. */
 	if (w->next <= revision && w->next < watch_oldest_revision(call))
 		stream_cancel(s, s->count - 1, -ENODATA);
-	etcd_post(call->service, &all->task);
+	/* A round visits all watchers, so a new one starts it only if it is behind. The revision is
+	 * read again, because a write before stream_add may have found no watcher to wake. */
+	else if (w->next <= watch_revision(call))
+		etcd_post(call->service, &all->task);
 }
 
 /* Records a client's progress request. The answer will carry at least the current revision, so it

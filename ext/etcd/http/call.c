@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 /* Each call counts as this many bytes plus its buffers. That covers its state in libnghttp2. */
 #define CALL_MEMORY_BYTES 4096u
@@ -21,6 +22,8 @@
 /* The limit on the bytes of a stream's requests that have arrived, but that its method has not
  * handled yet. */
 #define CALL_INPUT_BYTES_MAX (2 * ETCD_REQUEST_BYTES_MAX)
+/* A stream gets this many requests in one turn of the loop, and their answers share one write. */
+#define CALL_REQUESTS_PER_TURN 64u
 
 /* Sets a call's memory use, and adjusts the totals, from which closed connections are excluded. */
 static void call_set_memory(struct call *call, size_t memory)
@@ -238,7 +241,7 @@ static void call_release(struct call *call)
 
 /* Decodes the request of `size` bytes at the front of call->input, and passes it to the method. The
  * first request is refused if the client requires a leader and there is none. A stream with more
- * input is woken again, since each run delivers only one request. */
+ * input is woken again, since a run delivers only some of its requests. */
 static enum etcd_error call_deliver(struct call *call, size_t size)
 {
 	const struct etcd_method *method = call->public.method;
@@ -253,6 +256,7 @@ static enum etcd_error call_deliver(struct call *call, size_t size)
 		error = protobuf_decode(method->request_type, packed, &call->public.request,
 					&call->request_memory);
 	byte_queue_take(&call->input, GRPC_PREFIX_BYTES + size);
+	call->input_seen = byte_queue_size(&call->input);
 	call_count_memory(call);
 	if (error)
 		return error;
@@ -261,6 +265,32 @@ static enum etcd_error call_deliver(struct call *call, size_t size)
 		call_wake(call);
 	etcd_methods_request(&call->public);
 	return ETCD_OK;
+}
+
+/* A request that is incomplete or invalid stays in the input, for call_next_input. */
+bool etcd_call_take_request(struct etcd_call *public,
+			    bool (*takes)(struct etcd_call *call, const ProtobufCMessage *request))
+{
+	struct call *call = call_of(public);
+	const ProtobufCMessage *request = NULL;
+
+	if (call->finished || call->input_seen < GRPC_PREFIX_BYTES)
+		return false;
+	const uint8_t *prefix = byte_queue_front(&call->input);
+	const struct span packed = {prefix + GRPC_PREFIX_BYTES, grpc_prefix_size(prefix)};
+	if (prefix[0] != 0 ||
+	    packed.size > MIN(call->input_seen - GRPC_PREFIX_BYTES, ETCD_REQUEST_BYTES_MAX) ||
+	    protobuf_decode(public->method->request_type, packed, &request, &(size_t){0}))
+		return false;
+	const bool taken = takes(public, request);
+	protobuf_c_message_free_unpacked((ProtobufCMessage *)request, NULL);
+	if (taken) {
+		byte_queue_take(&call->input, GRPC_PREFIX_BYTES + packed.size);
+		call->input_seen -= GRPC_PREFIX_BYTES + packed.size;
+		call->request_memory += sizeof(struct store_op);
+		call_count_memory(call);
+	}
+	return taken;
 }
 
 /* Passes the next request or the end of the input to the method, if either has arrived. */
@@ -289,6 +319,12 @@ static enum etcd_error call_next_input(struct call *call)
 	return ETCD_OK;
 }
 
+static bool call_takes_input(struct call *call)
+{
+	return !call->finished && call->step == STEP_NONE && !call->input_done &&
+	       !etcd_call_congested(&call->public);
+}
+
 void call_run(struct call *call)
 {
 	if (!call->attached && call->step == STEP_NONE) {
@@ -303,10 +339,13 @@ void call_run(struct call *call)
 	 * events are sent. Events could otherwise fill the output again, and starve the request. */
 	bool drained = call->congested;
 	call->congested = false;
-	if (call->step == STEP_NONE && !call->input_done && !etcd_call_congested(&call->public)) {
+	for (unsigned i = 0; i < CALL_REQUESTS_PER_TURN && call_takes_input(call); i++) {
+		const size_t before = byte_queue_size(&call->input);
 		enum etcd_error error = call_next_input(call);
 		if (error)
 			etcd_call_finish(&call->public, error);
+		if (byte_queue_size(&call->input) == before)
+			break;
 	}
 	if (drained && !call->finished && call->public.method->drained)
 		call->public.method->drained(&call->public);

@@ -97,6 +97,11 @@ struct call {
 	void (*then_result)(struct etcd_call *call, const struct command_result *result);
 	struct etcd_task step_task;
 	struct store_op op;
+	/* The operations of etcd_call_submit_all, in place of `op`, and how many are not done. */
+	struct batch_op *batch;
+	uint32_t batch_count;
+	_Atomic uint32_t batch_left;
+	size_t input_seen; /* The bytes of `input` that had arrived at the last delivery. */
 	/* The storage for the method's own state of this call, to which public.state points. */
 	max_align_t state[];
 };

@@ -138,6 +138,47 @@ void etcd_call_submit(struct etcd_call *call, const struct command *command,
 	store_submit(call->service->store, command, etcd_call_await(call, then));
 }
 
+struct batch_op {
+	struct store_op op;
+	struct call *call;
+};
+
+static void batch_continue(struct etcd_task *task)
+{
+	struct call *call = CONTAINER_OF(task, struct call, step_task);
+
+	step_end(call);
+	for (uint32_t i = 0; i < call->batch_count; i++) {
+		call->then_result(&call->public, &call->batch[i].op.result);
+		writer_free(&call->batch[i].op.result.reply);
+	}
+	free(call->batch);
+	call->batch_count = 0;
+}
+
+static void batch_op_done(struct store_op *op)
+{
+	struct call *call = CONTAINER_OF(op, struct batch_op, op)->call;
+
+	if (--call->batch_left == 0)
+		etcd_post(&call->server->service, &call->step_task);
+}
+
+void etcd_call_submit_all(struct etcd_call *public, const struct command *commands, uint32_t count,
+			  void (*then)(struct etcd_call *call, const struct command_result *result))
+{
+	struct call *call = call_of(public);
+
+	etcd_call_await(public, then);
+	call->step_task.run = batch_continue;
+	call->batch = xcalloc(count, sizeof(*call->batch));
+	call->batch_left = call->batch_count = count;
+	for (uint32_t i = 0; i < count; i++) {
+		call->batch[i] = (struct batch_op){.op.done = batch_op_done, .call = call};
+		store_submit(public->service->store, &commands[i], &call->batch[i].op);
+	}
+}
+
 static void yield_continue(struct etcd_task *task)
 {
 	step_end(CONTAINER_OF(task, struct call, step_task));
@@ -166,7 +207,9 @@ void step_cancel_all(struct http_server *s)
 	{
 		TAILQ_FOREACH(call, &c->calls, connection_link)
 		{
-			if (call->step == STEP_COMMAND)
+			for (uint32_t i = 0; i < call->batch_count; i++)
+				store_interrupt(s->service.store, &call->batch[i].op, s->now_ns);
+			if (call->step == STEP_COMMAND && call->batch_count == 0)
 				store_interrupt(s->service.store, &call->op, s->now_ns);
 		}
 	}

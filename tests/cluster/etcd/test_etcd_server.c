@@ -136,6 +136,17 @@ static void the_json_gateway_speaks_http_1(void **state)
 	assert_script_prints(c, "python3 $tests/hostile.py http1 $e1", "");
 }
 
+static void one_stream_renews_many_leases_and_resumes_many_watchers(void **state)
+{
+	(void)state;
+	skip_unless_mounts_work();
+	struct cluster *c = cluster_new(2, /*options=*/"");
+
+	start_with_etcd(c, PLAIN_HTTP);
+	assert_script_prints(c, "python3 $tests/streams.py renewals $e1", "");
+	assert_script_prints(c, "python3 $tests/streams.py resumes $e2", "");
+}
+
 /* A client that sends a login must also work while authentication is off. */
 static void lock_waiters_block_nobody_and_unsupported_calls_suggest_tallyctl(void **state)
 {
@@ -264,6 +275,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			lock_waiters_block_nobody_and_unsupported_calls_suggest_tallyctl,
 			cluster_teardown),
+		cmocka_unit_test_teardown(one_stream_renews_many_leases_and_resumes_many_watchers,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(small_requests_cost_bounded_time_and_memory,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_full_disk_refuses_puts_but_not_deletions,
