@@ -24,7 +24,8 @@ struct offload_queue {
 
 struct offload {
 	pthread_t thread;
-	pthread_mutex_t lock; /* This lock guards the fields below. */
+	_Atomic int64_t barrier_ns; /* The arrival of the last request that passed a barrier. */
+	pthread_mutex_t lock;       /* This lock guards the fields below. */
 	pthread_cond_t more;
 	struct offload_queue queues[OFFLOAD_QUEUES];
 	size_t count;
@@ -114,11 +115,24 @@ void offload_always(struct request *rq, request_step *next)
 	offload_put(rq, 0);
 }
 
+static void offload_after_barrier(struct request *rq, int error)
+{
+	if (!error && !rq->op.unconfirmed)
+		rq->fs->fuse->offload->barrier_ns = rq->arrived_ns;
+	offload_put(rq, error);
+}
+
+bool offload_read_is_recent(const struct request *rq)
+{
+	return request_lookup_was_fresh(rq) &&
+	       clock_mono_ns() - rq->fs->fuse->offload->barrier_ns < NS_PER_S;
+}
+
 /* Passes a read barrier first. */
 void offload_read(struct request *rq, request_step *next)
 {
 	request_push(rq, next);
-	request_read(rq, rq->uid ? offload_put : request_resume);
+	request_read(rq, rq->uid ? offload_after_barrier : request_resume);
 }
 
 void offload_read_always(struct request *rq, request_step *next)

@@ -21,6 +21,8 @@ void offload(struct request *rq, request_step *next);
 void offload_always(struct request *rq, request_step *next);
 /* Like offload, but it first waits until this node may serve a read (request_read). */
 void offload_read(struct request *rq, request_step *next);
+/* Returns whether the read barrier of some offload_read began within the last second. */
+bool offload_read_is_recent(const struct request *rq);
 /* Waits until this node may serve a read, and then calls `next` on the offload thread, even if the
  * caller is root. Use it for work that is slow for every user. */
 void offload_read_always(struct request *rq, request_step *next);

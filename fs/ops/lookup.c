@@ -303,7 +303,7 @@ static void lookup_by_shape(struct request *rq, const struct path_name *p)
 		if (rq->uid == 0 && history_reached(rq->fs, p))
 			lookup_revision(rq, store_readable(rq->fs->store));
 		else
-			offload_read(rq, lookup_revision);
+			history_lookup_read(rq, lookup_revision);
 		break;
 	case PATH_BACK:
 		offload_read_always(rq, lookup_revision);
@@ -389,7 +389,7 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		if (entry_parse(fs, rq->inode, name).shape == PATH_WATCH)
 			past_dispatch(rq, watch_file_lookup);
 		else
-			past_dispatch(rq, history_lookup_below);
+			past_admit(rq, history_lookup_below);
 		break;
 	case INODE_VERSIONS:
 		past_dispatch(rq, history_lookup_version);

@@ -14,6 +14,7 @@
 #include "fs/cache/prune.h"
 #include "fs/fuse/caller.h"
 #include "fs/fuse/ino_alloc.h"
+#include "fs/fuse/offload.h"
 #include "fs/leased/leased_file.h"
 #include "fs/locks/expired_lease.h"
 #include "fs/locks/fence.h"
@@ -296,6 +297,15 @@ static void open_past(struct request *rq, int error)
 	open_now(rq, error);
 }
 
+/* Opens an old file whose LOOKUP has just passed a read barrier. */
+static void open_past_looked_up(struct request *rq, int error)
+{
+	if (error)
+		request_reply(rq, error);
+	else
+		offload(rq, open_past);
+}
+
 /* Opens a control file, once the saves of files closed on this mount are committed. The order
  * matters because @status shows the current revision, and @watch starts from it. */
 static void open_control(struct request *rq, int error)
@@ -337,7 +347,10 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 			held_save_await_closed(rq, open_control);
 		break;
 	case INODE_PAST:
-		past_dispatch(rq, open_past);
+		if (last_lookup_take(rq))
+			past_admit(rq, open_past_looked_up);
+		else
+			past_dispatch(rq, open_past);
 		break;
 	case INODE_FILE:
 		open_named(rq);

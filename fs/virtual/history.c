@@ -4,6 +4,8 @@
 
 #include "base/clock.h"
 #include "fs/cache/entry.h"
+#include "fs/cache/last_lookup.h"
+#include "fs/fuse/offload.h"
 #include "fs/virtual/history_access.h"
 #include "store/history/change.h"
 #include "store/history/content.h"
@@ -194,6 +196,8 @@ static int find_revision(const struct request *rq, const struct path_name *p, st
  * own check against the current permissions. */
 static void reply_inode(struct request *rq, struct inode *n)
 {
+	if (rq->uid && n->type == S_IFREG) /* The LOOKUP has passed a barrier for the OPEN. */
+		last_lookup_note(rq, n);
 	entry_reply(rq, n, &n->file.st, 0, ATTR_FOREVER_SECONDS);
 }
 
@@ -285,7 +289,60 @@ int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZ
 	return size < (int)INODE_KEY_SIZE ? size : -ENAMETOOLONG;
 }
 
-void history_lookup_below(struct request *rq, int error)
+/* Writes the key that a LOOKUP asks for, and returns its length. Sets *rev only if the name selects
+ * a revision that later commits can't change. */
+static int find_fixed_key(const struct request *rq, char key[INODE_KEY_SIZE], uint64_t *rev)
+{
+	const struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
+	char base[NAME_MAX + 1];
+
+	if (rq->inode->kind == INODE_PAST) {
+		*rev = rq->inode->virt.rev;
+		return revision_key(rq->inode, rq->name, key);
+	}
+	if (!history_reached(rq->fs, &p) || find_revision(rq, &p, (struct span){0}, rev))
+		return -ENOENT;
+	snprintf(base, sizeof(base), "%.*s", (int)p.base_len, rq->name);
+	return entry_key(rq->fs, rq->inode, p.base_len ? base : NULL, key);
+}
+
+/* Returns whether a LOOKUP names an old directory. With `checks`, the caller must reach it too. */
+static bool finds_directory(const struct request *rq, bool checks)
+{
+	char text[INODE_KEY_SIZE];
+	struct record r = {0};
+	uint64_t rev = 0;
+	const int size = find_fixed_key(rq, text, &rev);
+	const struct span key = {text, (size_t)size};
+	const bool found = size >= 0 && rev != 0 &&
+			   (checks ? read_at_revision(rq, key, rev, &r)
+				   : mvcc_get(rq->fs->mvcc, key, rev, &r)) == 0 &&
+			   S_ISDIR(r.mode);
+
+	record_done(&r);
+	return found;
+}
+
+/* Only a success is answered without a barrier, because a refusal could be outdated. */
+static void lookup_without_barrier(struct request *rq, int error)
+{
+	if (error || finds_directory(rq, true))
+		request_resume(rq, error);
+	else
+		offload_read(rq, request_pop(rq));
+}
+
+void history_lookup_read(struct request *rq, request_step *next)
+{
+	if (rq->uid && offload_read_is_recent(rq) && finds_directory(rq, false)) {
+		request_push(rq, next);
+		offload(rq, lookup_without_barrier);
+	} else {
+		offload_read(rq, next);
+	}
+}
+
+static void lookup_below_now(struct request *rq, int error)
 {
 	char text[INODE_KEY_SIZE];
 	struct record r = {0};
@@ -301,6 +358,14 @@ void history_lookup_below(struct request *rq, int error)
 	}
 	reply_past(rq, &r, rev);
 	record_done(&r);
+}
+
+void history_lookup_below(struct request *rq, int error)
+{
+	if (error || rq->uid == 0)
+		lookup_below_now(rq, error ? error : store_readable(rq->fs->store));
+	else
+		history_lookup_read(rq, lookup_below_now);
 }
 
 int history_list(struct fs *fs, const struct inode *n, struct mvcc_version **out, size_t *count)

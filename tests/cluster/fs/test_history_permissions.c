@@ -17,6 +17,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/fsuid.h>
 #include <sys/stat.h>
@@ -363,6 +364,58 @@ static void a_users_openat_in_an_old_revision_needs_a_quorum(void **state)
 	assert_int_equal(error, ETIMEDOUT);
 }
 
+static unsigned long barriers_of(struct cluster *c, int node)
+{
+	static const char name[] = "\ntallyfs_raft_read_index_requests_total ";
+	static char metrics[1 << 17];
+
+	assert_true(file_read(path("%s/@metrics", c->nodes[node].mount), metrics,
+			      sizeof(metrics) - 1) > 0);
+	assert_non_null(strstr(metrics, name));
+	return strtoul(strstr(metrics, name) + strlen(name), NULL, 10);
+}
+
+/* A barrier for each name and for the open would make 600. */
+static void a_users_open_in_an_old_revision_takes_one_barrier(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, "allow_other");
+	int then = run_as_root(c, "mkdir -p d/a/b/c; echo 1 >d/a/b/c/f");
+	const int node = cluster_leader(c) == 1 ? 2 : 1;
+	int top = open_as_bob(c, node, ".", O_PATH);
+	assert_int_equal(chdir("/"), 0);
+	const unsigned long before = barriers_of(c, node);
+	for (int i = 0; i < 100; i++)
+		assert_int_equal(bob_opens_at(top, path("d@%d/a/b/c/f", then)), 0);
+	assert_in_range(barriers_of(c, node) - before, 100, 199);
+	for (int i = 0; i < 40; i++) {
+		const char *dir = path("%s/%.*s", c->nodes[0].mount, 1 + i / 2 % 4 * 2, "d/a/b/c");
+		assert_int_equal(chmod(dir, i % 2 ? 0755 : 0700), 0);
+		assert_int_equal(bob_opens_at(top, path("d@%d/a/b/c/f", then)), i % 2 ? 0 : EACCES);
+	}
+	close(top);
+}
+
+/* The LOOKUP of an old directory relies on another call's barrier for at most a second. */
+static void a_users_stat_of_an_old_directory_soon_needs_a_quorum(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, "allow_other,timeout=1s");
+	int then = run_as_root(c, "mkdir -p d/e; echo 1 >d/f");
+	int dir = open_as_bob(c, /*node=*/0, path("@%d/d", then), O_PATH);
+	struct stat st;
+	assert_int_equal(chdir("/"), 0);
+	node_pause(c, 1);
+	int file_error = bob_opens_at(dir, "f"); /* This waits for that second. */
+	become(BOB);
+	int error = fstatat(dir, "e", &st, 0) < 0 ? errno : 0;
+	become(0);
+	node_resume(c, 1);
+	close(dir);
+	assert_int_equal(file_error, ETIMEDOUT);
+	assert_int_equal(error, ETIMEDOUT);
+}
+
 /* Bob may not see 60 events at a depth of 100 directories. The permission checks take many passes,
  * and no line may be lost between them. */
 static void a_watch_continues_after_many_hidden_events(void **state)
@@ -628,6 +681,10 @@ int main(void)
 		cmocka_unit_test_teardown(open_watch_and_version_list_honour_a_later_chmod,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_users_openat_in_an_old_revision_needs_a_quorum,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_users_open_in_an_old_revision_takes_one_barrier,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_users_stat_of_an_old_directory_soon_needs_a_quorum,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_watch_continues_after_many_hidden_events,
 					  cluster_teardown),
