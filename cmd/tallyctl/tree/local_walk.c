@@ -32,12 +32,12 @@ int local_file_open(int dir, const char *name, struct stat *st)
 	return local_file_open_as(dir, name, st->st_mode & S_IFMT, st);
 }
 
-/* Reads `size` bytes, and returns fewer only at the end of the file. */
-static ssize_t read_block(int fd, char *block, size_t size)
+/* Reads at most `size` bytes, and returns fewer than `expected` only at the end of the file. */
+static ssize_t read_block(int fd, char *block, size_t size, size_t expected)
 {
 	size_t have = 0;
 
-	while (have < size) {
+	while (have < expected) {
 		ssize_t got = read(fd, block + have, size - have);
 		if (got <= 0)
 			return got < 0 ? got : (ssize_t)have;
@@ -58,7 +58,7 @@ int local_file_digest(int fd, uint32_t mode, uint64_t size, uint8_t digest[TREE_
 	for (uint64_t at = 0; at < size && result == 0; at += sizeof(block)) {
 		const size_t expected = MIN(size - at, sizeof(block));
 		const ssize_t got = S_ISLNK(mode) ? readlinkat(fd, "", block, sizeof(block))
-						  : read_block(fd, block, sizeof(block));
+						  : read_block(fd, block, sizeof(block), expected);
 		if (got != (ssize_t)expected) {
 			result = got < 0 ? -errno : -ESTALE;
 			break;
@@ -86,6 +86,8 @@ uint32_t local_file_mode_without_acl(int fd, uint32_t mode)
 	return acl_narrow((struct span){acl, size < 0 ? 0 : (size_t)size}, mode);
 }
 
+static int walk_file(struct local_walk *w, int dir, const char *name, bool was_regular);
+
 /* Walks each entry, with its name appended to w->path. At the end, errno and the result are 0. */
 static int walk_entries(struct local_walk *w, DIR *entries)
 {
@@ -104,12 +106,13 @@ static int walk_entries(struct local_walk *w, DIR *entries)
 		if (size + (size > 0) + strlen(d->d_name) >= sizeof(w->path))
 			return -ENAMETOOLONG;
 		stpcpy(stpcpy(w->path + size, size ? "/" : ""), d->d_name);
-		result = local_walk(w, dirfd(entries), d->d_name);
+		result = walk_file(w, dirfd(entries), d->d_name, d->d_type == DT_REG);
 	}
 	return result;
 }
 
-int local_walk(struct local_walk *w, int dir, const char *name)
+/* `was_regular` is what readdir(3) has reported, which usually saves a stat(2). */
+static int walk_file(struct local_walk *w, int dir, const char *name, bool was_regular)
 {
 	struct stat st;
 	DIR *entries = NULL;
@@ -117,7 +120,9 @@ int local_walk(struct local_walk *w, int dir, const char *name)
 	if (w->only_stat && fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
 	    !S_ISDIR(st.st_mode))
 		return w->visit(w->ctx, w->path, -1, &st);
-	const int fd = local_file_open(dir, name, &st);
+	int fd = was_regular ? local_file_open_as(dir, name, S_IFREG, &st) : -ESTALE;
+	if (fd < 0)
+		fd = local_file_open(dir, name, &st);
 	if (fd < 0)
 		return fd == -ENOENT ? 0 : fd;
 	int result = w->visit(w->ctx, w->path, fd, &st);
@@ -128,4 +133,9 @@ int local_walk(struct local_walk *w, int dir, const char *name)
 	else
 		close(fd);
 	return result;
+}
+
+int local_walk(struct local_walk *w, int dir, const char *name)
+{
+	return walk_file(w, dir, name, false);
 }
