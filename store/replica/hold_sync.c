@@ -17,6 +17,7 @@
 #include "base/assertion.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/numbers.h"
 #include "store/tables/hold.h"
 
 #include <errno.h>
@@ -304,14 +305,19 @@ static void hold_sync_handle_answer(struct hold_sync *s, uint64_t from, uint64_t
 {
 	struct hold_table *t = apply_holds(s->node.apply);
 	struct question *q = hold_sync_slot(s->sent, from);
-	struct hold_id id = {.origin = from, .epoch = reader_u64(r)};
+	const uint64_t epoch = reader_u64(r);
+	uint64_t open[STORE_HOLDS_MAX];
+	size_t count = 0;
 
+	while (count < STORE_HOLDS_MAX && reader_left(r) >= sizeof(*open) && !r->failed)
+		open[count++] = reader_u64(r);
+	qsort(open, count, sizeof(*open), compare_u64);
 	q->open = q->open && q->question_id != question_id;
 	pthread_mutex_lock(&t->mutex);
-	while (reader_left(r) >= sizeof(id.number) && !r->failed) {
-		id.number = reader_u64(r);
-		struct hold_entry *h = hold_find(t, &id);
-		if (!h || h->answered >= question_id)
+	for (uint32_t i = 0; i < t->count; i++) {
+		struct hold_entry *h = t->entries[i];
+		if (h->id.origin != from || h->id.epoch != epoch || h->answered >= question_id ||
+		    !bsearch(&h->id.number, open, count, sizeof(*open), compare_u64))
 			continue;
 		h->answered = question_id;
 		h->waited = 0;
