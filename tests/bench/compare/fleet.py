@@ -18,12 +18,16 @@ LOW_PRIORITY = ("nice", "-n", "19")
 libc = ctypes.CDLL(None)
 
 
-def cpu_ms(node):
-    """Returns the processor time that all threads of a daemon have used."""
+def process_cpu_ms(process):
+    """Returns the processor time that all threads of a process have used."""
     clock = ctypes.c_int()
-    if libc.clock_getcpuclockid(node.process.pid, ctypes.byref(clock)) != 0:
-        raise Unmeasured(f"{node.name} has ended")
+    if libc.clock_getcpuclockid(process.pid, ctypes.byref(clock)) != 0:
+        raise Unmeasured(f"{process.args[0]} has ended")
     return 1000 * time.clock_gettime(clock.value)
+
+
+def cpu_ms(node):
+    return process_cpu_ms(node.process)
 
 
 class Member(Node):
