@@ -1,7 +1,7 @@
 """The sweep's workloads for the mount and tallyctl, on a single node. sweep_api.py has their form.
 
-The peer of the mount is a local directory, in which each save is synced as tallyfs does. The peer of
-tallyctl is rsync with --checksum, because tallyctl also compares contents."""
+The peer of the mount is a local directory, in which each save is synced as tallyfs does. The peer
+of tallyctl is rsync with --checksum, because tallyctl also compares contents."""
 import contextlib
 import os
 from types import SimpleNamespace
