@@ -8,10 +8,10 @@
 /* Looks up a name such as NAME@120 or NAME@ in a directory of the current tree. Like the next two
  * functions, it replies and ends the request. A nonzero `error` comes from the preceding step. */
 void history_lookup(struct request *rq, int error);
-/* Works like offload_read, for the LOOKUP of a name such as NAME@120 or of a name below it. It skips
- * the barrier for a directory, as the kernel's cache does in the current tree: the call's last name
- * or its OPENDIR checks the whole path after a barrier. Only stat(2) of an old directory can miss a
- * chmod elsewhere, for at most a second. */
+/* Works like offload_read, for the LOOKUP of a name such as NAME@120 or of a name below it. It
+ * skips the barrier for a directory, as the kernel's cache does in the current tree: the call's
+ * last name or its OPENDIR checks the whole path after a barrier. Only stat(2) of an old directory
+ * can miss a chmod elsewhere, for at most a second. */
 void history_lookup_read(struct request *rq, request_step *next);
 /* Looks up rq->name in a directory of an old revision. `error` is the result of past_admit. */
 void history_lookup_below(struct request *rq, int error);

@@ -58,7 +58,7 @@ struct past_reader {
 struct past_reader past_reader_of(const struct request *rq);
 void past_reader_done(struct past_reader *p);
 
-/* Applies history= to a request for an inode of an old revision, and passes the result to `next`. */
+/* Applies history= to a request for an inode of an old revision, and calls `next`. */
 void past_admit(struct request *rq, request_step *next);
 /* Calls `next` on a thread that may run the permission checks for old revisions. Root needs no
  * such check. Other users pass a read barrier, so that remote permission changes

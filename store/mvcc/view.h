@@ -47,9 +47,9 @@ int mvcc_view_load(const struct mvcc_view *v, struct rev stored, struct record *
 int mvcc_view_events(const struct mvcc_view *v, struct rev *from, uint32_t records_max,
 		     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx);
 /* Calls `fn` for the changes of one path in the revisions [from, *end), which it takes from the
- * index. Of the event, only `type`, `rev`, `key` and the file type are set, and a rename is a delete
- * or a put. If there are more than `count_max` changes, it lowers *end to the revision of the first
- * excess one. Returns the number of calls, or a negative errno. */
+ * index. Of the event, only `type`, `rev`, `key` and the file type are set, and a rename is a
+ * delete or a put. If there are more than `count_max` changes, it lowers *end to the revision of
+ * the first excess one. Returns the number of calls, or a negative errno. */
 int mvcc_view_path_events(const struct mvcc_view *v, struct span path, uint64_t from, uint64_t *end,
 			  uint32_t count_max, void (*fn)(void *ctx, const struct mvcc_event *e),
 			  void *ctx);

@@ -27,7 +27,7 @@ struct etcd_watcher {
 /* A round is one pass that serves each watcher once. It reads at most this many batches of events.
  * Its watchers share the batches, and the encoding of each event. */
 #define WATCH_ROUND_BATCHES 4u
-/* A watcher that lags far gets a batch with only its range. The last few of those are shared too. */
+/* A watcher that lags far gets a batch with only its range. The last few are shared too. */
 #define WATCH_ROUND_RANGES 8u
 struct watch_round {
 	struct kv_space space;

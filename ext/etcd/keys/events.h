@@ -27,8 +27,8 @@ struct kv_batch {
 /* Reads whole revisions from `from` on, with about a thousand changes. `from` must not be in the
  * future. Returns 0 or an error of mvcc.h. The batch needs kv_batch_done in either case. */
 int kv_batch_read(const struct kv_space *s, uint64_t from, struct kv_batch *out);
-/* Reads only the events of one range, from `from` up to at most `end` (exclusive). It takes them from
- * the index, so the cost does not depend on other keys. `from` must be above the view's floor.
+/* Reads only the events of one range, from `from` up to at most `end` (exclusive). It takes them
+ * from the index, so the cost does not depend on other keys. `from` must be above the view's floor.
  * Returns false if kv_batch_read would be cheaper, or after an error. *steps grows by the number of
  * keys and events visited. The batch needs kv_batch_done in either case. */
 bool kv_batch_read_range(const struct kv_space *s, struct kv_range range, uint64_t from,

@@ -24,7 +24,7 @@ def cost(side, turn, workload, size):
         servers = sum(map(process_cpu_ms, side.servers))
         return servers + (client_cpu_ms() if side.counts_client else 0), 1000 * time.monotonic()
 
-    steps = workload(side, f"{workload.__name__}-{size}", size, turn)
+    steps = workload(side, f"{workload.__name__.replace('_', '-')}-{size}", size, turn)
     next(steps)
     before = clocks()
     next(steps)

@@ -630,9 +630,10 @@ static void describe_events(const struct kv_batch *b, const struct kv_range *ran
 	for (const struct kv_event *e = b->events; e < b->events + b->count; e++)
 		if (kv_range_has(range, e->key))
 			writer_raw(out, line,
-				   (size_t)sprintf(line, "%d.%d%c%.*s ", (int)e->stored.main,
-						   (int)e->stored.sub, e->deletes ? '-' : '+',
-						   (int)e->key.size, (const char *)e->key.data));
+				   (size_t)snprintf(line, sizeof(line), "%d.%d%c%.*s ",
+						    (int)e->stored.main, (int)e->stored.sub,
+						    e->deletes ? '-' : '+', (int)e->key.size,
+						    (const char *)e->key.data));
 }
 
 /* Requires the same events from the index as from the records. Returns the steps in the index. The
@@ -714,7 +715,7 @@ static void the_index_has_the_same_events_as_the_records(void **state)
 		key[1 + i % 3] = 0;
 		assert_index_events(w, (struct kv_range){text(key), text(end)}, from);
 		assert_index_events(w, (struct kv_range){.key = text(key)}, from);
-		strcpy(end, key);
+		memcpy(end, key, sizeof(end));
 		end[strlen(end) - 1]++;
 		assert_index_events(w, (struct kv_range){text(key), text(end)}, from);
 	}
@@ -726,7 +727,7 @@ static void reading_the_index_visits_no_escaped_siblings(void **state)
 	struct world *w = *state;
 	char key[16];
 	for (int i = 0; i < 800; i++) {
-		sprintf(key, i < 400 ? "n%d" : "n%d/addr", i % 400);
+		snprintf(key, sizeof(key), i < 400 ? "n%d" : "n%d/addr", i % 400);
 		put_key(w, "r", key);
 	}
 	assert_in_range(assert_index_events(w, (struct kv_range){text("n1/"), text("n10")}, 2), 2,
