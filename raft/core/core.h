@@ -1,5 +1,5 @@
 /* core.h: the state of one Raft member, and the functions that the files of raft/core share.
- * README.md says what each file does. */
+ * README.md describes the rules. */
 #ifndef TALLY_RAFT_CORE_CORE_H
 #define TALLY_RAFT_CORE_CORE_H
 

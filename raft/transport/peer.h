@@ -170,7 +170,7 @@ struct peer_link {
 /* Describes the connection to a member. Returns false if the transport does not know this id. */
 bool peer_net_link(struct peer_net *n, uint64_t id, struct peer_link *out);
 /* Watches the process of member `id`, or none for 0. Returns true, once, when it seems to have
- * exited (README.md). After the first call, call this whenever peer_net_fd is readable. */
+ * exited (../README.md). After the first call, call this whenever peer_net_fd is readable. */
 bool peer_net_exited(struct peer_net *n, uint64_t id);
 /* Returns whether large frames of this node may have been in transit after this monotonic time. */
 bool peer_net_busy_since(const struct peer_net *n, int64_t since_ns);
