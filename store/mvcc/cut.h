@@ -6,7 +6,7 @@
  * read from its own revision on.
  *
  * The table of cuts is replicated, and it alone decides what can be read. Each node deletes the
- * data later, at its own pace. That is called the "sweep". cut/README.md explains the design.
+ * data later, at its own pace. That is called the "sweep". README.md explains the design.
  *
  * The "whole revision" is the end of the newest cut, or the compact revision if that is later. Only
  * the history after it is complete. So it takes the place of the compact revision for views,
