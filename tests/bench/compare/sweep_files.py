@@ -185,7 +185,8 @@ def pull_one(side, name, size, turn):
     if turn == 0:
         run("cp", "-a", source_tree(side, size), copy)
         if side.tallyctl:
-            side.tallyctl("adopt", copy, "--name", name, "--no-service", "--yes")
+            copy.chmod(0o700)
+            side.tallyctl("adopt", copy, "--name", name, "--private", "--no-service", "--yes")
         else:
             send(side, copy, name)
     save(side.top / name / "0/0", os.urandom(1000))
