@@ -306,8 +306,10 @@ static int find_fixed_key(const struct request *rq, char key[INODE_KEY_SIZE], ui
 	return entry_key(rq->fs, rq->inode, p.base_len ? base : NULL, key);
 }
 
-/* Returns whether a LOOKUP names an old directory. With `checks`, the caller must reach it too. */
-static bool finds_directory(const struct request *rq, bool checks)
+enum rights_check { WITHOUT_RIGHTS, WITH_RIGHTS };
+
+/* Returns whether a LOOKUP names an old directory. WITH_RIGHTS, the caller must reach it too. */
+static bool finds_directory(const struct request *rq, enum rights_check check)
 {
 	char text[INODE_KEY_SIZE];
 	struct record r = {0};
@@ -315,8 +317,8 @@ static bool finds_directory(const struct request *rq, bool checks)
 	const int size = find_fixed_key(rq, text, &rev);
 	const struct span key = {text, (size_t)size};
 	const bool found = size >= 0 && rev != 0 &&
-			   (checks ? read_at_revision(rq, key, rev, &r)
-				   : mvcc_get(rq->fs->mvcc, key, rev, &r)) == 0 &&
+			   (check == WITH_RIGHTS ? read_at_revision(rq, key, rev, &r)
+						 : mvcc_get(rq->fs->mvcc, key, rev, &r)) == 0 &&
 			   S_ISDIR(r.mode);
 
 	record_done(&r);
@@ -326,7 +328,7 @@ static bool finds_directory(const struct request *rq, bool checks)
 /* Only a success is answered without a barrier, because a refusal could be outdated. */
 static void lookup_without_barrier(struct request *rq, int error)
 {
-	if (error || finds_directory(rq, true))
+	if (error || finds_directory(rq, WITH_RIGHTS))
 		request_resume(rq, error);
 	else
 		offload_read(rq, request_pop(rq));
@@ -334,7 +336,7 @@ static void lookup_without_barrier(struct request *rq, int error)
 
 void history_lookup_read(struct request *rq, request_step *next)
 {
-	if (rq->uid && offload_read_is_recent(rq) && finds_directory(rq, false)) {
+	if (rq->uid && offload_read_is_recent(rq) && finds_directory(rq, WITHOUT_RIGHTS)) {
 		request_push(rq, next);
 		offload(rq, lookup_without_barrier);
 	} else {

@@ -86,7 +86,7 @@ uint32_t local_file_mode_without_acl(int fd, uint32_t mode)
 	return acl_narrow((struct span){acl, size < 0 ? 0 : (size_t)size}, mode);
 }
 
-static int walk_file(struct local_walk *w, int dir, const char *name, bool was_regular);
+static int walk_file(struct local_walk *w, int dir, const char *name, unsigned char type);
 
 /* Walks each entry, with its name appended to w->path. At the end, errno and the result are 0. */
 static int walk_entries(struct local_walk *w, DIR *entries)
@@ -106,13 +106,13 @@ static int walk_entries(struct local_walk *w, DIR *entries)
 		if (size + (size > 0) + strlen(d->d_name) >= sizeof(w->path))
 			return -ENAMETOOLONG;
 		stpcpy(stpcpy(w->path + size, size ? "/" : ""), d->d_name);
-		result = walk_file(w, dirfd(entries), d->d_name, d->d_type == DT_REG);
+		result = walk_file(w, dirfd(entries), d->d_name, d->d_type);
 	}
 	return result;
 }
 
-/* `was_regular` is what readdir(3) has reported, which usually saves a stat(2). */
-static int walk_file(struct local_walk *w, int dir, const char *name, bool was_regular)
+/* `type` is what readdir(3) has reported, which usually saves a stat(2). */
+static int walk_file(struct local_walk *w, int dir, const char *name, unsigned char type)
 {
 	struct stat st;
 	DIR *entries = NULL;
@@ -120,7 +120,7 @@ static int walk_file(struct local_walk *w, int dir, const char *name, bool was_r
 	if (w->only_stat && fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
 	    !S_ISDIR(st.st_mode))
 		return w->visit(w->ctx, w->path, -1, &st);
-	int fd = was_regular ? local_file_open_as(dir, name, S_IFREG, &st) : -ESTALE;
+	int fd = type == DT_REG ? local_file_open_as(dir, name, S_IFREG, &st) : -ESTALE;
 	if (fd < 0)
 		fd = local_file_open(dir, name, &st);
 	if (fd < 0)
@@ -137,5 +137,5 @@ static int walk_file(struct local_walk *w, int dir, const char *name, bool was_r
 
 int local_walk(struct local_walk *w, int dir, const char *name)
 {
-	return walk_file(w, dir, name, false);
+	return walk_file(w, dir, name, DT_UNKNOWN);
 }
