@@ -23,6 +23,7 @@ from resources import RESOURCE_PARTS
 from runner import scaled
 from scale import SCALE_PARTS, ApiNode, in_txns, put_operation, seconds_of
 from sweep import sweep
+from sweep_history import sweep_history
 from waits import WAIT_PARTS
 
 MOUNT_LOAD = BUILD / "tests/bench/peers/mount_load"
@@ -367,5 +368,5 @@ def kept(work):
 
 PARTS = {part.__name__.replace("_", "-"): part for part in
          (trees, walks, large, parallel, join, lock, memory, defaults, restart, kept, packing,
-          loopback, loopback_five, busy_crash, programs, sweep, *RESOURCE_PARTS, *NETWORK_PARTS,
-          *SCALE_PARTS, *WAIT_PARTS, *COST_PARTS)}
+          loopback, loopback_five, busy_crash, programs, sweep, sweep_history,
+          *RESOURCE_PARTS, *NETWORK_PARTS, *SCALE_PARTS, *WAIT_PARTS, *COST_PARTS)}
