@@ -3,7 +3,7 @@
 #
 # The parts of bench.c measure this build alone. `compare` stands for all parts of the comparison
 # with the last release, which compare/README.md lists. `mirrors` stands for all parts that
-# mirrors/README.md lists. `network` stands for the aims about round trips,
+# README.md lists. `network` stands for the aims about round trips,
 # `resources` for those of small machines, and `cost` for those of a long history.
 set -u
 cd "$(dirname "$0")/../.." || exit 2
