@@ -33,7 +33,7 @@ for group in nginx vim needrestart "patroni python3-etcd postgresql" \
 	quietly chroot "$tree" sh -c "apt-get install -y --download-only ./tallyfs_*.deb $group"
 done
 mkdir "$work/machines"
-for script in first_use node_file lost_machines examples kept_mount programs pair year; do
+for script in first_use node_file lost_machines examples kept_mount programs owners pair year; do
 	python3 -B "$here/$script.py" "$work/machines" "$tree" "$cgroup"
 done
 if [ -e "$previous" ]; then
