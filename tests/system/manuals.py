@@ -261,17 +261,23 @@ def anchors(doc):
             for title in find(r"^#+ (.*)", prose(doc))}
 
 
+def link_targets(doc):
+    """Yields the file that each relative link leads to, and reports those that lead nowhere."""
+    for link in find(r"\]\((?!\w+:)([^)\s]+)\)", prose(doc)):
+        name, _, anchor = link.partition("#")
+        target = os.path.normpath(os.path.join(os.path.dirname(doc), name)) if name else doc
+        if not os.path.exists(target) or anchor and anchor not in anchors(target):
+            failures.append(f"{doc}: the link {link} leads nowhere")
+        yield target
+
+
 def check_links():
     """Each relative link resolves, and so does each page that a message names."""
     linked = set()
     for doc in DOCUMENTS:
-        for link in find(r"\]\((?!\w+:)([^)\s]+)\)", prose(doc)):
-            name, _, anchor = link.partition("#")
-            target = os.path.normpath(os.path.join(os.path.dirname(doc), name)) if name else doc
-            if not os.path.exists(target) or anchor and anchor not in anchors(target):
-                failures.append(f"{doc}: the link {link} leads nowhere")
+        for target in link_targets(doc):
             if "/" in target and not target.startswith("docs/"):
-                failures.append(f"{doc}: the link {link} leads into source that the package lacks")
+                failures.append(f"{doc}: a link leads to {target}, which the package lacks")
             if doc == "README.md":
                 linked.add(target)
     pages = set(glob.glob("docs/*.md"))
@@ -279,6 +285,26 @@ def check_links():
     for name, text in messages():
         for page in find(r"[\w/-]+\.md\b", text):
             same(f"{name}: {page} exists", os.path.exists(page), True)
+
+
+def check_folders():
+    """A folder with C code has a README, or the nearest one above names it. Their links resolve."""
+    files = [name for layer in "base raft store fs cmd ext tests".split()
+             for name in glob.glob(layer + "/**/*.*", recursive=True)]
+    for doc in (name for name in files if name.endswith(".md")):
+        list(link_targets(doc))
+    # The row of unit tests in tests/README.md stands for all of their folders.
+    code = [name for name in files if name.endswith((".c", ".h")) and "tests/unit/" not in name]
+    for folder in sorted(set(map(os.path.dirname, code))):
+        above = folder
+        while above and not os.path.exists(above + "/README.md"):
+            above = os.path.dirname(above)
+        name = os.path.relpath(folder, above or ".")
+        if above != folder and not find(rf"[`\[(]{name}[/`\]]", read(f"./{above}/README.md")):
+            failures.append(f"{above}/README.md does not describe {name}/")
+    for name in code:
+        for doc in find(r"\b(?:base|raft|store|fs|cmd|ext|tests)/[\w/]*\.md\b", read(name)):
+            same(f"{name}: {doc} exists", os.path.exists(doc), True)
 
 
 def messages():
@@ -572,6 +598,6 @@ def check_tour():
 for check in (check_tallyctl, check_commands_in_docs, check_links, check_commands_in_messages,
               check_help, check_search, check_topics, check_mount_options, check_pages,
               check_shells, check_promised_commands, check_promised_files, check_promised_health,
-              check_promised_metrics, check_promised_fields, check_tour):
+              check_promised_metrics, check_promised_fields, check_tour, check_folders):
     check()
 sys.exit("\n".join(failures) or 0)
