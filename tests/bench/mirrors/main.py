@@ -1,4 +1,4 @@
-"""Measures fleets of mirrors. README.md describes the parts.
+"""Measures fleets of mirrors. ../README.md describes the parts.
 
 Usage: main.py [PART]...
 
