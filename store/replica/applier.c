@@ -306,11 +306,26 @@ bool applier_has_reads(struct applier *a)
 	return a->reads;
 }
 
-void applier_leave(struct applier *a, bool completes)
+/* Hands any remaining work to the apply thread, and releases the mutex. */
+static void leave_and_unlock(struct applier *a)
+{
+	if (a->reads || a->queue.size > 0 || a->stop)
+		pthread_cond_signal(&a->work);
+	pthread_mutex_unlock(&a->mutex);
+}
+
+void applier_leave(struct applier *a)
 {
 	pthread_mutex_lock(&a->mutex);
 	a->attended = false;
-	if (completes && a->reads && !a->running && a->queue.size == 0) {
+	leave_and_unlock(a);
+}
+
+void applier_complete_reads(struct applier *a)
+{
+	pthread_mutex_lock(&a->mutex);
+	a->attended = false;
+	if (a->reads && !a->running && a->queue.size == 0) {
 		a->reads = false;
 		a->running = true;
 		pthread_mutex_unlock(&a->mutex);
@@ -319,9 +334,7 @@ void applier_leave(struct applier *a, bool completes)
 		pthread_mutex_lock(&a->mutex);
 		a->running = false;
 	}
-	if (a->reads || a->queue.size > 0 || a->stop)
-		pthread_cond_signal(&a->work);
-	pthread_mutex_unlock(&a->mutex);
+	leave_and_unlock(a);
 }
 
 /* If apply is idle and has reached `index`, pauses it until applier_release, and returns true. */

@@ -22,7 +22,7 @@ struct applier_events {
 	/* A batch of entries has been applied. */
 	void (*applied)(void *ctx);
 	/* These reads have passed their barrier, and the callback must complete them. It runs after
-	 * `applied`, or in applier_leave, but never on two threads at once. */
+	 * `applied`, or in applier_complete_reads, but never on two threads at once. */
 	void (*reads)(void *ctx, struct store_op *reads);
 	/* Apply has skipped a command of this node, because the command conflicts with a held save
 	 * (store/tables/hold.h). */
@@ -54,9 +54,9 @@ void applier_release(struct applier *a);
  * Returns false if another thread does so already. */
 bool applier_attend(struct applier *a);
 bool applier_has_reads(struct applier *a);
-/* With `completes`, completes the confirmed reads on this thread if apply is idle, and keeps it idle
- * meanwhile. Any work that remains goes to the apply thread. */
-void applier_leave(struct applier *a, bool completes);
+void applier_leave(struct applier *a);
+/* Like applier_leave, but if apply is idle, first completes the confirmed reads on this thread. */
+void applier_complete_reads(struct applier *a);
 /* Returns whether more than APPLIER_BYTES_MAX bytes are queued. Any thread may call it. */
 bool applier_is_full(struct applier *a);
 /* Applies the queued entries, stops the thread, and frees the applier. */

@@ -716,12 +716,12 @@ bool store_has_ready_reads(struct store *s)
 
 void store_leave(struct store *s)
 {
-	applier_leave(s->applier, /*completes=*/false);
+	applier_leave(s->applier);
 }
 
 void store_complete_reads(struct store *s)
 {
-	applier_leave(s->applier, /*completes=*/true);
+	applier_complete_reads(s->applier);
 }
 
 bool store_cut_off(struct store *s)
