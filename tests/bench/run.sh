@@ -29,7 +29,8 @@ for part; do
 		sites | gets | etcd | token | tokenless | million | equal | growth | restart | \
 		kept | packing | loopback | loopback-five | wear | slow-disk | idle-memory | \
 		install | idle | busy-crash | live | live-busy | past | crash | deleted | \
-		mirror-disk | backup | browse | parallel | programs | sweep | sweep-history)
+		mirror-disk | backup | browse | parallel | programs | sweep | sweep-history | \
+		one-client)
 		compare "$part" ;;
 	*) alone "$part" ;;
 	esac || status=$?

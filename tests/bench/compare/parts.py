@@ -16,6 +16,7 @@ from cost import COST_PARTS
 from fleet import cpu_ms
 from history import packing
 from network import NETWORK_PARTS, save
+from one_client import one_client
 from pairs import (AS_FAST, PAIRS, Pairs, counted, expect_less, expect_mean, in_turns, timed,
                    verdict)
 from programs import programs
@@ -368,5 +369,5 @@ def kept(work):
 
 PARTS = {part.__name__.replace("_", "-"): part for part in
          (trees, walks, large, parallel, join, lock, memory, defaults, restart, kept, packing,
-          loopback, loopback_five, busy_crash, programs, sweep, sweep_history,
+          loopback, loopback_five, busy_crash, programs, sweep, sweep_history, one_client,
           *RESOURCE_PARTS, *NETWORK_PARTS, *SCALE_PARTS, *WAIT_PARTS, *COST_PARTS)}
