@@ -1,11 +1,15 @@
 /* former_jobs.c: DATA/lock_jobs is an array of struct job_record. It is never synced, because no
- * job outlives a reboot. The first DESCRIPTORS_MAX records are of earlier mounts, and each handle
- * of the current mount has one after those. */
+ * job outlives a reboot. The first JOBS_MAX records are of earlier mounts, and each handle of the
+ * current mount has one after those.
+ *
+ * Following /proc/PID/fd/N can wait for an execve(2) that waits for this daemon. So a separate
+ * thread does that, and a job stays fenced while that thread is late. */
 #include "fs/locks/former_jobs.h"
 
 #include "base/alloc.h"
 #include "base/log.h"
 #include "base/read_whole.h"
+#include "base/thread.h"
 #include "fs/locks/internal.h"
 #include "store/datadir.h"
 
@@ -19,26 +23,30 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#define DESCRIPTORS_MAX 256u
+#define JOBS_MAX 256u
+#define CHECK_SECONDS 2
 
 struct job_record {
-	struct job job;
+	struct job job;          /* This is zero in an unused record. */
 	uint64_t device, st_ino; /* The locked file, as its descriptors show it. */
 	uint64_t ino;            /* Its inode number in the store. */
 };
 
-/* A descriptor of a locked file on a dead mount. */
-struct descriptor {
+struct former_job {
 	struct job_record record;
-	int dir; /* Its process's /proc/PID/fd, which no successor to that id can take over. */
-	char name[12];
+	char descriptor[32]; /* /proc/PID/fd/N, by which the job last had the file open, or "". */
 };
 
 struct former_jobs {
 	pthread_mutex_t lock; /* Guards `all`. */
-	atomic_uint count;    /* Write paths read this without the mutex. */
-	struct descriptor all[DESCRIPTORS_MAX];
+	struct former_job all[JOBS_MAX];
+	atomic_uint count; /* The used records, which write paths read without the mutex. */
 	atomic_int logged_error;
+
+	pthread_mutex_t check_lock; /* Guards the rest, which a running thread borrows. */
+	pthread_t thread;
+	bool is_late; /* True if the thread has not been joined. */
+	struct former_job checked[JOBS_MAX];
 };
 
 struct former_jobs *former_jobs_new(void)
@@ -46,20 +54,16 @@ struct former_jobs *former_jobs_new(void)
 	struct former_jobs *t = xcalloc(1, sizeof(*t));
 
 	pthread_mutex_init(&t->lock, NULL);
+	pthread_mutex_init(&t->check_lock, NULL);
 	return t;
-}
-
-static void drop(struct former_jobs *t, unsigned i)
-{
-	close(t->all[i].dir);
-	t->all[i] = t->all[--t->count];
 }
 
 void former_jobs_free(struct former_jobs *t)
 {
-	while (t->count > 0)
-		drop(t, 0);
+	if (t->is_late && pthread_tryjoin_np(t->thread, NULL) != 0)
+		return; /* The thread keeps it until the daemon exits. */
 	pthread_mutex_destroy(&t->lock);
+	pthread_mutex_destroy(&t->check_lock);
 	free(t);
 }
 
@@ -78,78 +82,142 @@ static void write_record(struct fs *fs, uint64_t slot, const struct job_record *
 			 path, strerror(error));
 }
 
-static int by_file(const void *a, const void *b)
-{
-	const struct job_record *x = a, *y = b;
-
-	return x->device != y->device ? (x->device > y->device) - (x->device < y->device)
-				      : (x->st_ino > y->st_ino) - (x->st_ino < y->st_ino);
-}
-
-/* Keeps the descriptor /proc/PID/fd/N for each of the sorted records that names its file. */
-static void match_descriptor(struct fs *fs, char *path, const struct job_record *records,
-			     size_t count)
+/* Ends a fence. The caller holds the mutex. */
+static void drop(struct fs *fs, unsigned slot)
 {
 	struct former_jobs *t = fs->locks->former;
-	char *name = strrchr(path, '/');
+
+	t->all[slot] = (struct former_job){0};
+	t->count--;
+	write_record(fs, slot, &t->all[slot].record);
+}
+
+static bool is_file_of(const struct job_record *r, const struct statx *st)
+{
+	return r->device == makedev(st->stx_dev_major, st->stx_dev_minor) &&
+	       r->st_ino == st->stx_ino;
+}
+
+static bool follow(const char *descriptor, struct statx *st)
+{
+	return statx(AT_FDCWD, descriptor, AT_STATX_DONT_SYNC, STATX_INO, st) == 0;
+}
+
+/* Gives each job a descriptor by which one of its processes has the locked file open, or "". */
+static void find_descriptors(struct former_job *jobs, size_t count)
+{
+	struct job_cache *cache = job_cache_new();
+	glob_t open_files = {0};
+	bool any_missing = false;
 	struct statx st;
 
-	if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &st) != 0)
-		return;
-	const struct job_record file = {.device = makedev(st.stx_dev_major, st.stx_dev_minor),
-					.st_ino = st.stx_ino};
-	const struct job_record *r = bsearch(&file, records, count, sizeof(file), by_file);
-	while (r && r > records && by_file(r - 1, &file) == 0)
-		r--;
-	*name++ = '\0';
-	for (; r && r < records + count && by_file(r, &file) == 0; r++) {
-		struct descriptor d = {.record = *r};
-		snprintf(d.name, sizeof(d.name), "%s", name);
-		if (t->count < DESCRIPTORS_MAX && (d.dir = open(path, O_PATH | O_CLOEXEC)) >= 0)
-			t->all[t->count++] = d;
+	for (struct former_job *j = jobs; j < jobs + count; j++) {
+		if (!j->record.job.holder ||
+		    (follow(j->descriptor, &st) && is_file_of(&j->record, &st)))
+			continue;
+		j->descriptor[0] = '\0';
+		any_missing = true;
 	}
+	if (any_missing)
+		glob("/proc/[0-9]*/fd/*", GLOB_NOSORT, NULL, &open_files);
+	for (size_t i = 0; i < open_files.gl_pathc; i++) {
+		const char *path = open_files.gl_pathv[i];
+		const pid_t process = (pid_t)strtol(path + strlen("/proc/"), NULL, 10);
+		if (!follow(path, &st))
+			continue;
+		for (struct former_job *j = jobs; j < jobs + count; j++)
+			if (!j->descriptor[0] && is_file_of(&j->record, &st) &&
+			    job_includes(cache, j->record.job, process))
+				snprintf(j->descriptor, sizeof(j->descriptor), "%s", path);
+	}
+	globfree(&open_files);
+	job_cache_free(cache);
 }
 
-static bool is_recorded_before(const struct former_jobs *t, unsigned i)
+static void *run_check(void *jobs)
 {
-	for (unsigned k = 0; k < i; k++)
-		if (memcmp(&t->all[k].record, &t->all[i].record, sizeof(struct job_record)) == 0)
-			return true;
-	return false;
+	find_descriptors(jobs, JOBS_MAX);
+	return NULL;
 }
 
-void former_jobs_load(struct fs *fs)
+/* Runs the thread on a copy of the jobs, and returns whether it has finished in time. */
+static bool check_copy(struct former_jobs *t)
+{
+	const struct timespec until = {.tv_sec = time(NULL) + CHECK_SECONDS};
+
+	pthread_mutex_lock(&t->lock);
+	memcpy(t->checked, t->all, sizeof(t->all));
+	pthread_mutex_unlock(&t->lock);
+	if (thread_start(&t->thread, "former-jobs", run_check, t->checked) != 0)
+		return false;
+	t->is_late = pthread_timedjoin_np(t->thread, NULL, &until) != 0;
+	return !t->is_late;
+}
+
+static void take_results(struct fs *fs)
+{
+	struct former_jobs *t = fs->locks->former;
+
+	pthread_mutex_lock(&t->lock);
+	for (unsigned i = 0; i < JOBS_MAX; i++) {
+		if (t->all[i].record.job.holder && t->checked[i].descriptor[0])
+			t->all[i] = t->checked[i];
+		else if (t->all[i].record.job.holder)
+			drop(fs, i);
+	}
+	pthread_mutex_unlock(&t->lock);
+}
+
+/* Ends the fences of the jobs that have closed their locked files. */
+static void drop_closed(struct fs *fs)
+{
+	struct former_jobs *t = fs->locks->former;
+
+	pthread_mutex_lock(&t->check_lock);
+	if (t->is_late && pthread_tryjoin_np(t->thread, NULL) == 0) {
+		t->is_late = false;
+		take_results(fs);
+	}
+	if (!t->is_late && check_copy(t))
+		take_results(fs);
+	pthread_mutex_unlock(&t->check_lock);
+}
+
+void former_jobs_load(struct fs *fs, bool is_same_mount)
 {
 	struct former_jobs *t = fs->locks->former;
 	char path[DATADIR_PATH_BYTES];
-	struct writer bytes = {0};
-	glob_t open_files = {0};
-	size_t count = 0;
+	struct writer bytes = {0}, found = {0};
 
 	datadir_path(fs->settings->data, DATADIR_LOCK_JOBS, path);
 	read_whole(AT_FDCWD, path, &bytes);
-	struct job_record *records = (void *)bytes.data;
-	for (size_t i = 0; i < bytes.size / sizeof(*records); i++)
-		if (records[i].job.holder > 0)
-			records[count++] = records[i];
-	if (count > 0) {
-		qsort(records, count, sizeof(*records), by_file);
-		glob("/proc/[0-9]*/fd/*", GLOB_NOSORT, NULL, &open_files);
+	const struct job_record *records = (const void *)bytes.data;
+	for (size_t i = 0; i < bytes.size / sizeof(*records); i++) {
+		const struct former_job j = {.record = records[i]};
+		if (j.record.job.holder && !is_same_mount) {
+			writer_raw(&found, &j, sizeof(j));
+		} else if (j.record.job.holder && i < JOBS_MAX) {
+			t->all[i] = j;
+			t->count++;
+		}
 	}
-	for (size_t i = 0; i < open_files.gl_pathc; i++)
-		match_descriptor(fs, open_files.gl_pathv[i], records, count);
-	globfree(&open_files);
-	writer_free(&bytes);
-	unlink(path);
-	for (unsigned i = 0; i < t->count; i++) {
-		if (is_recorded_before(t, i))
+	struct former_job *jobs = (void *)found.data;
+	const size_t count = found.size / sizeof(*jobs);
+	if (count > 0)
+		find_descriptors(jobs, count);
+	if (!is_same_mount)
+		unlink(path);
+	for (size_t i = 0; i < count && t->count < JOBS_MAX; i++) {
+		if (!jobs[i].descriptor[0])
 			continue;
-		write_record(fs, i, &t->all[i].record);
+		write_record(fs, t->count, &jobs[i].record);
+		t->all[t->count++] = jobs[i];
 		log_warn("process %d has lost its lock with the previous mount, so its job's "
-			 "changes "
-			 "fail with EIO: stop the process and its children",
-			 (int)t->all[i].record.job.holder);
+			 "changes fail with EIO: stop the process and its children",
+			 (int)jobs[i].record.job.holder);
 	}
+	writer_free(&found);
+	writer_free(&bytes);
 }
 
 void former_jobs_record(struct fs *fs, const struct handle *h, struct job job)
@@ -158,32 +226,48 @@ void former_jobs_record(struct fs *fs, const struct handle *h, struct job job)
 	const struct job_record r = {job, fs->device, h->inode->file.st.st_ino, h->inode->ino};
 
 	/* The low half of an id is an index (node_ids.h). */
-	write_record(fs, (uint64_t)DESCRIPTORS_MAX + (uint32_t)h->id, &r);
+	write_record(fs, (uint64_t)JOBS_MAX + (uint32_t)h->id, &r);
+	if (!job.holder || t->count == 0)
+		return;
 	pthread_mutex_lock(&t->lock);
-	for (unsigned i = t->count; i-- > 0;)
+	for (unsigned i = 0; i < JOBS_MAX; i++)
 		if (t->all[i].record.job.holder == job.holder && t->all[i].record.ino == r.ino)
-			drop(t, i);
+			drop(fs, i);
 	pthread_mutex_unlock(&t->lock);
+}
+
+/* Returns whether `thread` belongs to any of the jobs. Sets *any_closed if a descriptor is gone. */
+static bool any_includes(struct former_jobs *t, struct job_cache *callers, pid_t thread,
+			 bool *any_closed)
+{
+	struct job jobs[JOBS_MAX];
+	unsigned count = 0;
+	struct stat st;
+
+	pthread_mutex_lock(&t->lock);
+	for (const struct former_job *j = t->all; j < t->all + JOBS_MAX; j++) {
+		if (!j->record.job.holder)
+			continue;
+		jobs[count++] = j->record.job;
+		/* Unlike following the link, looking it up never waits for the process. */
+		*any_closed |= lstat(j->descriptor, &st) != 0;
+	}
+	pthread_mutex_unlock(&t->lock);
+	while (count > 0 && !job_includes(callers, jobs[count - 1], thread))
+		count--;
+	return count > 0;
 }
 
 bool former_jobs_include(struct fs *fs, struct job_cache *callers, pid_t thread)
 {
 	struct former_jobs *t = fs->locks->former;
-	struct job jobs[DESCRIPTORS_MAX];
-	unsigned count = 0;
-	struct stat st;
+	bool any_closed = false;
 
 	if (t->count == 0 || thread <= 0)
 		return false;
-	pthread_mutex_lock(&t->lock);
-	/* Unlike following the link, looking it up never waits for the process. */
-	for (unsigned i = t->count; i-- > 0;)
-		if (fstatat(t->all[i].dir, t->all[i].name, &st, AT_SYMLINK_NOFOLLOW) != 0)
-			drop(t, i);
-		else
-			jobs[count++] = t->all[i].record.job;
-	pthread_mutex_unlock(&t->lock);
-	while (count > 0 && !job_includes(callers, jobs[count - 1], thread))
-		count--;
-	return count > 0;
+	/* A descriptor that still exists may have become another file's. */
+	const bool is_suspect = any_includes(t, callers, thread, &any_closed);
+	if (is_suspect || any_closed)
+		drop_closed(fs);
+	return is_suspect && any_includes(t, callers, thread, &any_closed);
 }

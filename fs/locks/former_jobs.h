@@ -2,9 +2,9 @@
  *
  * Their locks have ended with the earlier daemon, but their paths now lead into the new mount. So
  * each daemon records its jobs in DATA/lock_jobs, and the next one looks for descriptors of the
- * locked files. A job stays fenced until those are closed, or its holder locks the file again.
+ * locked files. A job stays fenced until it has closed its own, or its holder locks again.
  *
- * Any thread may call these functions. Their mutex is a leaf. */
+ * Any thread may call these functions. They take no mutex but their own. */
 #ifndef TALLY_FS_LOCKS_FORMER_JOBS_H
 #define TALLY_FS_LOCKS_FORMER_JOBS_H
 
@@ -14,9 +14,9 @@
 struct former_jobs *former_jobs_new(void);
 void former_jobs_free(struct former_jobs *t);
 
-/* Finds the jobs of earlier mounts. Call it just before making a new mount, because reading another
- * process's descriptors can wait for a request of that process. */
-void former_jobs_load(struct fs *fs);
+/* Finds the jobs of earlier mounts. Call it just before mounting. If the daemon takes a kept mount
+ * over instead, the jobs of that mount keep their locks. */
+void former_jobs_load(struct fs *fs, bool is_same_mount);
 /* Records the job that has an exclusive lock through `h`, or with zeros that there is none. */
 void former_jobs_record(struct fs *fs, const struct handle *h, struct job job);
 /* Returns whether `thread` belongs to a job that is still fenced. */

@@ -762,9 +762,69 @@ static void a_replaced_mount_fences_no_job_that_has_unlocked_or_locks_again(void
 	assert_int_equal(file_write(victim_path("d/f"), "late"), -EIO);
 	const int again = hold(must_open(victim_path("d/lock"), O_RDONLY));
 	assert_int_equal(file_write(victim_path("d/f"), "second"), 0);
+	close(again);
+	cluster_settle(victim.cluster);
+	victim_restart("");
+	assert_int_equal(file_write(victim_path("d/f"), "third"), 0);
 	close(unlocked);
 	close(lost);
-	close(again);
+}
+
+static void a_former_job_stays_fenced_when_a_daemon_takes_the_new_mount_over(void **state)
+{
+	(void)state;
+	victim_cluster_up(1, LASTING);
+	const int lock = hold(lock_directory("d"));
+	victim_restart("keep_mount=60s");
+	victim_kill_and_restart();
+	assert_int_equal(file_write(victim_path("d/f"), "late"), -EIO);
+	close(lock);
+	assert_int_equal(file_write(victim_path("d/f"), "unlocked"), 0);
+}
+
+static void the_fence_of_a_former_job_follows_the_file_and_not_a_descriptor_number(void **state)
+{
+	(void)state;
+	victim_cluster_up(1, LASTING);
+	const int lock = hold(lock_directory("d")), other = must_open("/dev/null", O_RDONLY);
+	victim_restart("");
+	const int moved = dup(lock);
+	close(lock);
+	assert_int_equal(file_write(victim_path("d/f"), "late"), -EIO);
+	assert_int_equal(dup2(other, moved), moved);
+	assert_int_equal(file_write(victim_path("d/f"), "unlocked"), 0);
+	close(moved);
+	close(other);
+}
+
+/* A child holds the lock. The test only has the file open. */
+static void a_bystanders_descriptor_keeps_no_former_job_fenced(void **state)
+{
+	int sockets[2], status;
+	char byte = 0;
+
+	(void)state;
+	victim_cluster_up(1, LASTING);
+	close(lock_directory("d"));
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets), 0);
+	const pid_t job = fork();
+	if (job == 0) {
+		close(sockets[0]);
+		const int lock = open(victim_path("d/lock"), O_RDWR);
+		_exit(flock(lock, LOCK_EX) != 0 || write(sockets[1], &byte, 1) != 1 ||
+		      read(sockets[1], &byte, 1) != 1 ||
+		      file_write(victim_path("d/f"), "late") != -EIO ||
+		      dup2(sockets[1], lock) != lock || file_write(victim_path("d/f"), "new") != 0);
+	}
+	close(sockets[1]);
+	assert_int_equal(read(sockets[0], &byte, 1), 1);
+	const int bystander = must_open(victim_path("d/lock"), O_RDONLY);
+	victim_restart("");
+	assert_int_equal(write(sockets[0], &byte, 1), 1);
+	assert_int_equal(waitpid(job, &status, 0), job);
+	assert_int_equal(status, 0);
+	close(bystander);
+	close(sockets[0]);
 }
 
 /* A program opens its PID file and forks a daemon, which locks it. The program exits only then. */
@@ -963,6 +1023,9 @@ int main(void)
 		OWN(a_lost_lock_fences_an_orphan_in_the_group_of_a_descendant),
 		OWN(a_job_stays_fenced_on_the_mounts_that_replace_its_own),
 		OWN(a_replaced_mount_fences_no_job_that_has_unlocked_or_locks_again),
+		OWN(a_former_job_stays_fenced_when_a_daemon_takes_the_new_mount_over),
+		OWN(the_fence_of_a_former_job_follows_the_file_and_not_a_descriptor_number),
+		OWN(a_bystanders_descriptor_keeps_no_former_job_fenced),
 		SHARED(a_lost_lock_fences_a_daemon_whose_parent_opened_the_file),
 		SHARED(a_lost_exclusive_lock_fences_its_holder_in_the_whole_mount),
 		SHARED(a_write_stays_fenced_while_its_job_has_another_lock),
