@@ -9,7 +9,8 @@
 struct leased_file {
 	struct store_op op; /* The thread's command. It is first, so the callback finds the rest. */
 	struct fs *fs;
-	/* The COMMAND_LEASED_FILE of the opener, without key and value. These are constant. */
+	/* The COMMAND_LEASED_FILE of the opener, without key and value. These are constant. Its
+	 * IDs are this machine's, because the map can change while the file is open. */
 	struct command command;
 	char name[NAME_MAX + 1];
 	pid_t process; /* The opener's process, whose lost locks keep the file from returning. */

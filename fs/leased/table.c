@@ -8,6 +8,8 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "fs/locks/fence.h"
+#include "fs/owners/owners.h"
+#include "store/owners/id_map.h"
 #include "store/tables/user_share.h"
 
 #include <errno.h>
@@ -22,6 +24,20 @@
 #define LOG_INTERVAL_NS NS_PER_S
 
 _Static_assert(LEASED_CONTENT_MAX <= MVCC_INLINE_MAX, "a record has the whole content");
+
+typedef uint32_t id_translation(uint32_t id);
+
+static void translate_ids(struct command *c, id_translation *user, id_translation *group)
+{
+	struct credentials *caller = &c->checks.rights.caller;
+
+	c->uid = user(c->uid);
+	c->gid = group(c->gid);
+	c->author.login_uid = user(c->author.login_uid);
+	caller->uid = user(caller->uid);
+	for (unsigned i = 0; i < caller->groups_count; i++)
+		caller->groups[i] = group(caller->groups[i]);
+}
 
 /* A file that a program here is creating is not in the store yet, but has the name already. */
 static bool has_new_file(struct fs *fs, uint64_t dir_ino, const char *name)
@@ -45,6 +61,7 @@ int leased_file_command(const struct leased_file *f, struct span content, pid_t 
 	if (has_new_file(f->fs, dir, f->name))
 		return -EEXIST;
 	*out = f->command;
+	translate_ids(out, uid_to_cluster, gid_to_cluster);
 	out->key = (struct span){key, (size_t)size};
 	out->value = content;
 	return fence_name_in(f->fs, dir, f->name, out->uid, thread, &out->checks.fence);
@@ -80,9 +97,9 @@ static void submit(struct leased_file *f, const struct command *c)
 static void submit_for_lease(struct leased_file *f, enum command_type type)
 {
 	submit(f, &(struct command){.type = (uint8_t)type,
-				    .uid = f->command.uid,
-				    .gid = f->command.gid,
-				    .author.login_uid = f->command.author.login_uid,
+				    .uid = uid_to_cluster(f->command.uid),
+				    .gid = gid_to_cluster(f->command.gid),
+				    .author.login_uid = uid_to_cluster(f->command.author.login_uid),
 				    .write.truncate_to = COMMAND_NO_TRUNCATE,
 				    .lease.id = f->command.lease.id});
 }
@@ -103,6 +120,8 @@ static int restore(struct leased_file *f)
 	record_done(&r);
 	if (exists && (!is_own || is_same))
 		return is_own ? 0 : -EEXIST;
+	if (owners_are_unsettled(f->fs))
+		return 0;
 	const int error = leased_file_command(f, content, f->process, key, &c);
 	if (error)
 		return error;
@@ -217,10 +236,13 @@ static void file_new(struct fs *fs, struct handle *h, const struct command *c)
 
 int leased_file_add(struct fs *fs, struct handle *h, const struct command *c)
 {
+	struct command local = *c;
+
+	translate_ids(&local, uid_to_local, gid_to_local);
 	pthread_mutex_lock(&fs->leased_files->lock);
-	const bool fits = user_has_space(fs->leased_files, c->uid);
+	const bool fits = user_has_space(fs->leased_files, local.uid);
 	if (fits)
-		file_new(fs, h, c);
+		file_new(fs, h, &local);
 	pthread_mutex_unlock(&fs->leased_files->lock);
 	return fits ? 0 : -ENFILE;
 }

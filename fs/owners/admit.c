@@ -83,6 +83,12 @@ bool owners_table_changed(struct fs *fs)
 	return false;
 }
 
+bool owners_are_unsettled(struct fs *fs)
+{
+	return (fs->owners->follows_table && owners_table_changed(fs)) ||
+	       fs->owners->state == OWNERS_CLOSED;
+}
+
 /* The thread raises the state before it forgets a change, so the state is tested last. */
 static bool must_wait(struct fs *fs, const struct fuse_in_header *in)
 {

@@ -14,6 +14,8 @@ void owners_stop(struct fs *fs);
 /* Answers the queued requests with ENOTCONN. */
 void owners_fail(struct fs *fs);
 void owners_free(struct fs *fs);
+/* Returns whether the map may be wrong for the store's files, as during a conversion. */
+bool owners_are_unsettled(struct fs *fs);
 
 enum admittance {
 	ADMITTED,

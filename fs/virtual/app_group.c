@@ -14,7 +14,7 @@ bool app_group_has(const struct fs *fs, const struct acl_user *user)
 	const uint32_t gid = fs->app_gid;
 
 	for (size_t i = 0; gid && i < user->groups_count; i++)
-		if (gid_to_local(user->groups[i]) == gid)
+		if (user->groups[i] == gid)
 			return true;
 	return false;
 }

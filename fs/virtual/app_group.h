@@ -7,7 +7,7 @@
 #include "fs/fuse/request.h"
 #include "store/command/acl.h"
 
-/* Returns whether the user's groups, which are cluster IDs, include the group. */
+/* Returns whether the user's groups, which are this machine's IDs, include the group. */
 bool app_group_has(const struct fs *fs, const struct acl_user *user);
 /* Returns whether the caller is a member. This may read /proc. */
 bool app_group_admits(const struct request *rq);

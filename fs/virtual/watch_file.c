@@ -10,6 +10,7 @@
 #include "fs/virtual/history.h"
 #include "fs/virtual/history_access.h"
 #include "fs/virtual/watch_stream.h"
+#include "store/owners/id_map.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -114,6 +115,16 @@ void watch_file_getattr(struct request *rq)
 	request_attr(rq, &st, 0);
 }
 
+static struct past_reader local_reader_of(const struct request *rq)
+{
+	struct past_reader reader = past_reader_of(rq);
+
+	reader.user.uid = uid_to_local(reader.user.uid);
+	for (size_t i = 0; i < reader.user.groups_count; i++)
+		reader.user.groups[i] = gid_to_local(reader.user.groups[i]);
+	return reader;
+}
+
 /* Opens the stream. The @watch of an old revision starts after it, and any other starts now. */
 static void open_stream(struct request *rq, int error)
 {
@@ -125,7 +136,7 @@ static void open_stream(struct request *rq, int error)
 	if (!error)
 		error = stat_watched(rq, n, R_OK, &st);
 	if (!error)
-		error = stream_open(rq->fs->streams, past_reader_of(rq),
+		error = stream_open(rq->fs->streams, local_reader_of(rq),
 				    (struct span){n->virt.key, n->virt.key_size}, n->virt.below,
 				    start, STREAM_NEW, &s);
 	if (error) {
@@ -135,7 +146,7 @@ static void open_stream(struct request *rq, int error)
 	struct handle *h = handle_new(rq->fs, n, rq->pid);
 	h->stream = s;
 	h->close_stream = stream_close;
-	h->uid = rq->uid;
+	h->uid = stream_user(s)->uid; /* The next daemon makes its reader from this. */
 	rq->open.file.fh = h->id;
 	rq->handle = h;
 	rq->open.file.direct_io = 1;
@@ -191,7 +202,7 @@ static void poll_now(struct request *rq, int error)
  * checks that user's permissions, and the kernel may report no caller for this request. */
 static void offload_as_opener(struct request *rq, request_step *next)
 {
-	rq->uid = rq->handle->uid;
+	rq->uid = uid_to_cluster(rq->handle->uid);
 	offload(rq, next);
 }
 
@@ -206,10 +217,11 @@ static bool group_may_read(const struct request *rq)
 
 void watch_file_read(struct request *rq)
 {
+	const uint32_t uid = uid_to_cluster(rq->handle->uid);
 	/* A kept mount can have a watch that was opened before history= refused its user. */
-	int error = history_admits(rq->fs, rq->handle->uid) || group_may_read(rq)
+	int error = history_admits(rq->fs, uid) || group_may_read(rq)
 			    ? 0
-			    : history_check_user(rq->fs, rq->handle->uid);
+			    : history_check_user(rq->fs, uid);
 
 	if (error)
 		request_reply(rq, error);

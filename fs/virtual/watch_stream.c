@@ -9,7 +9,9 @@
 #include "base/clock.h"
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/interrupt.h"
+#include "fs/owners/owners.h"
 #include "fs/virtual/watch_index.h"
+#include "store/owners/id_map.h"
 #include "store/tables/user_share.h"
 
 #include <errno.h>
@@ -48,7 +50,8 @@ struct stream {
 	 * Its key points into `watch`. */
 	struct key_watcher watcher;
 	struct streams *streams;
-	struct past_reader reader; /* The user who opened the stream. */
+	/* The opener's IDs are this machine's, because the map can change while it is open. */
+	struct acl_user opener;
 	atomic_uint refs;
 
 	/* The lock of struct streams guards the next four fields. */
@@ -59,7 +62,9 @@ struct stream {
 	bool found;
 	struct rev from;
 
-	pthread_mutex_t lock; /* This lock guards the fields below. */
+	pthread_mutex_t lock;      /* This lock guards the fields below. */
+	struct past_reader reader; /* The opener, as the map had it at the last scan. */
+	bool lacks_map;            /* True if the last scan had to wait for a map. */
 	struct watch watch;
 	/* True if the store's history may have events for this stream that it has not scanned yet.
 	 * If false, it need not scan, because the event thread reports the next matching event. */
@@ -74,6 +79,7 @@ struct stream {
 };
 
 struct streams {
+	struct fs *fs;
 	struct store *store;
 	struct watch_hub *hub;
 	pthread_mutex_t lock; /* This lock guards the fields below. */
@@ -90,7 +96,7 @@ struct streams {
 	uint32_t events;
 
 	/* Only the event thread uses the fields below. */
-	/* The time of the next signal check for reads with `misses_signals`, or 0. */
+	/* The time of the next check for reads with `misses_signals` or `lacks_map`, or 0. */
 	int64_t signal_check_ns;
 	bool checks_signals; /* True during that check. */
 };
@@ -117,6 +123,7 @@ static void stream_unref(struct stream *s)
 		fuse_pollhandle_destroy(s->poll);
 	watch_end(&s->watch);
 	past_reader_done(&s->reader);
+	free(s->opener.groups);
 	writer_free(&s->lines.out);
 	pthread_mutex_destroy(&s->lock);
 	free(s);
@@ -165,6 +172,16 @@ static void begin_turn(struct stream *s)
 	s->lines.paused = false;
 }
 
+/* Translates the opener's IDs, or pauses the scan while no map is right for all files. */
+static void follow_map(struct stream *s)
+{
+	s->lacks_map = owners_are_unsettled(s->streams->fs);
+	s->lines.paused |= s->lacks_map;
+	s->reader.user.uid = uid_to_cluster(s->opener.uid);
+	for (size_t i = 0; i < s->opener.groups_count; i++)
+		s->reader.user.groups[i] = gid_to_cluster(s->opener.groups[i]);
+}
+
 /* Prepares a scan: skips the events that the event thread has found irrelevant to this stream, and
  * fails the stream if the mount is shutting down or the store is unreadable. */
 static void stream_prepare_scan(struct stream *s)
@@ -194,6 +211,8 @@ static bool stream_refill(struct stream *s)
 	struct watch_hub *hub = s->streams->hub;
 
 	stream_prepare_scan(s);
+	if (s->opener.uid)
+		follow_map(s);
 	for (int i = 0;
 	     i < SCAN_BATCHES_MAX && s->behind && !s->error && !has_lines(s) && !s->lines.paused;
 	     i++) {
@@ -243,14 +262,19 @@ static void waiter_reply(struct stream *s, struct waiter *w, int error)
 	free(w);
 }
 
+static void serve_all_later(struct streams *t)
+{
+	if (!t->signal_check_ns)
+		t->signal_check_ns = clock_mono_ns() + SIGNAL_CHECK_MS * NS_PER_MS;
+}
+
 /* Returns whether a signal interrupts the blocked read. The kernel sends only one FUSE_INTERRUPT
  * per request, so after an ignored one the reader's signals are polled on a timer. */
 static bool waiter_is_interrupted(struct streams *t, const struct waiter *w)
 {
 	if (w->interrupted || !w->misses_signals)
 		return w->interrupted;
-	if (!t->signal_check_ns)
-		t->signal_check_ns = clock_mono_ns() + SIGNAL_CHECK_MS * NS_PER_MS;
+	serve_all_later(t);
 	return t->checks_signals && interrupt_of(w->rq->pid) != INTERRUPT_IGNORED;
 }
 
@@ -294,6 +318,10 @@ static uint64_t stream_serve(struct stream *s)
 		s->poll = NULL;
 	}
 	bool again = has_waiter_and_backlog(s);
+	if (again && s->lacks_map) {
+		serve_all_later(s->streams);
+		again = false;
+	}
 	uint64_t reads = s->reader.reads;
 	pthread_mutex_unlock(&s->lock);
 	if (due) {
@@ -317,7 +345,7 @@ static void streams_serve_queue(struct streams *t)
 	while (s) {
 		struct stream *next = s->next_queued;
 		s->queued = false;
-		uint32_t uid = s->reader.user.uid;
+		uint32_t uid = s->opener.uid;
 		bool has_turn = uid == 0 || t->over || reads[uid % TURN_USERS] < TURN_READS;
 		pthread_mutex_unlock(&t->lock);
 		if (has_turn)
@@ -396,10 +424,11 @@ static int on_idle(void *ctx)
 
 /* --- Opening, reading and closing streams --- */
 
-struct streams *streams_new(struct store *store)
+struct streams *streams_new(struct fs *fs, struct store *store)
 {
 	struct streams *t = xcalloc(1, sizeof(*t));
 
+	t->fs = fs;
 	t->store = store;
 	t->hub = store_watch(store);
 	pthread_mutex_init(&t->lock, NULL);
@@ -443,7 +472,7 @@ static void count_user_streams(void *ctx, struct key_watcher *w)
 	struct tally *own = ctx;
 	const struct stream *s = (struct stream *)((char *)w - offsetof(struct stream, watcher));
 
-	own->count += s->reader.user.uid == own->uid;
+	own->count += s->opener.uid == own->uid;
 }
 
 /* Returns whether the user may open another stream. Counting the user's streams is slow, so the
@@ -478,7 +507,7 @@ static int streams_admit(struct streams *t, uint32_t uid)
 static int streams_add(struct streams *t, struct stream *s, enum stream_origin origin)
 {
 	pthread_mutex_lock(&t->lock);
-	int error = streams_admit(t, origin == STREAM_RESTORED ? 0 : s->reader.user.uid);
+	int error = streams_admit(t, origin == STREAM_RESTORED ? 0 : s->opener.uid);
 	if (!error) {
 		t->count++;
 		watch_index_add(&t->watchers, &s->watcher);
@@ -532,7 +561,10 @@ int stream_open(struct streams *t, struct past_reader reader, struct span key, b
 	s->refs = 1;
 	pthread_mutex_init(&s->lock, NULL);
 	s->behind = true;
-	s->reader = reader; /* Root (uid 0) needs no filter, and gets larger buffers. */
+	s->opener = reader.user;
+	s->reader = reader;
+	s->reader.user.groups = xcalloc(reader.user.groups_count + 1, sizeof(*reader.user.groups));
+	/* Root (uid 0) needs no filter, and gets larger buffers. */
 	s->lines = (struct watch_batch){.format = watch_format_line,
 					.admit = uid ? stream_filter_event : NULL,
 					.ctx = s,
@@ -571,7 +603,7 @@ struct stream_position stream_tell(struct stream *s)
 
 const struct acl_user *stream_user(const struct stream *s)
 {
-	return &s->reader.user;
+	return &s->opener;
 }
 
 void stream_close(struct stream *s)

@@ -29,7 +29,7 @@
 struct stream;
 struct streams;
 
-struct streams *streams_new(struct store *s);
+struct streams *streams_new(struct fs *fs, struct store *s);
 /* Fails all waiting and future reads with ESHUTDOWN. Call it again when no read can be in flight,
  * before the FUSE session ends. `t` may be NULL. */
 void streams_end(struct streams *t);
@@ -38,14 +38,14 @@ void streams_free(struct streams *t);
 
 enum stream_origin { STREAM_NEW, STREAM_RESTORED };
 /* Opens a stream for `key`, or with `below` for all keys under it. It starts at `at`, or after the
- * present if that is zeroed. It takes ownership of `reader`, and reports only names that this user
- * may list. Returns -ENFILE if the user has too many streams, unless the stream is being
- * restored after a restart. */
+ * present if that is zeroed. It takes ownership of `reader`, whose IDs are this machine's, and
+ * reports only names that this user may list. Returns -ENFILE if the user has too many streams,
+ * unless the stream is being restored after a restart. */
 int stream_open(struct streams *t, struct past_reader reader, struct span key, bool below,
 		struct stream_position at, enum stream_origin origin, struct stream **out);
 /* Returns the position of the next byte that a read gets. */
 struct stream_position stream_tell(struct stream *s);
-/* Returns the user who opened the stream. The stream owns the result. */
+/* Returns the user who opened the stream, with this machine's IDs. The stream owns the result. */
 const struct acl_user *stream_user(const struct stream *s);
 /* Closes a stream that has no reader left. `s` may be NULL. */
 void stream_close(struct stream *s);

@@ -267,6 +267,30 @@ a_mirror_translates_only_converted_files() {
 	expect_output bob as d bob cat d/bob
 }
 
+# ann on a and bob on b are both 1000, so at least one of them gets another cluster ID.
+# TEST: accounts_machines 4
+descriptors_from_before_the_switch_keep_their_user() {
+	four_machines
+	members_before_the_switch bob
+	for opener in 'a ann' 'b bob'; do
+		set -- $opener
+		as $1 $2 mkdir -m 700 $1/$2.d
+		as $1 $2 sh -c "exec 3>$1/$2.entry@lease@60 && echo up >&3 && exec cat $1/@watch" \
+			>events.$2 2>&1 &
+		eventually eval "at a touch a/ready && grep -q ready events.$2"
+	done
+	ctl_at a confirm >/dev/null
+	for one in a b; do eventually goes_by_names $one; done
+	at a touch a/ann.d/secret a/bob.d/secret a/last
+	for user in ann bob; do
+		eventually grep -q last events.$user
+		expect_output $user.d/secret eval "grep -o '[a-z.]*/secret' events.$user | uniq"
+		at a rm a/$user.entry
+		eventually at a test -e a/$user.entry
+		expect_output $user:$user at a stat -c %U:%G a/$user.entry
+	done
+}
+
 # Replaces the cluster by one that has the contents of a backup, and only the member a.
 restore_on_a() {
 	ctl_at a snapshot save backup >/dev/null 2>&1
