@@ -14,6 +14,8 @@
 /* Visiting a key or an event in the index costs about as much as reading this many records. */
 #define RECORDS_PER_STEP 2u
 #define INDEX_STEPS_MAX 16384u
+/* Each event has a copy of its key. To bound the memory, so many bytes count as another step. */
+#define KEY_BYTES_PER_STEP 128u
 
 struct translation {
 	const struct kv_space *space;
@@ -166,7 +168,7 @@ bool kv_batch_read_range(const struct kv_space *s, struct kv_range range, uint64
 							BATCH_RECORDS, events_translate, &t);
 		if (count < 0)
 			break;
-		taken += (size_t)count;
+		taken += (size_t)count * (1 + scan.key.size / KEY_BYTES_PER_STEP);
 	}
 	kv_scan_done(&scan);
 	writer_free(&after);

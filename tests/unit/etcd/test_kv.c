@@ -751,6 +751,25 @@ static void a_key_with_many_versions_is_read_in_parts(void **state)
 	mvcc_view_close(&space.view);
 }
 
+/* Each event has a copy of its key, and a round keeps several batches. */
+static void long_keys_do_not_make_a_batch_from_the_index_large(void **state)
+{
+	struct world *w = *state;
+	struct kv_space space = {.root = text("r")};
+	struct kv_batch b;
+	size_t steps = 0;
+	char key[1024];
+	for (int i = 0; i < 4000; i++) {
+		snprintf(key, sizeof(key), "%0250d/%0250d/%0250d/%0250d", 0, 0, 0, i % 100);
+		put_key(w, "r", key);
+	}
+	mvcc_view_open(w->m, &space.view);
+	assert_false(kv_batch_read_range(&space, everything, 2, 1000000, &steps, &b));
+	assert_in_range(b.keys.size, 1, 5 << 19);
+	kv_batch_done(&b);
+	mvcc_view_close(&space.view);
+}
+
 /* Pages through a range with and without bookmarks, and requires equal keys and counts. Each page
  * begins after the last key, or with `overlaps` at it. Returns the turns with bookmarks. A bookmark
  * remembers a range's count from the previous page, so that it needn't be counted again. */
@@ -866,6 +885,7 @@ int main(void)
 		TEST(the_index_has_the_same_events_as_the_records),
 		TEST(reading_the_index_visits_no_escaped_siblings),
 		TEST(a_key_with_many_versions_is_read_in_parts),
+		TEST(long_keys_do_not_make_a_batch_from_the_index_large),
 		TEST(paging_returns_the_same_with_and_without_bookmarks),
 		TEST(paging_with_bookmarks_takes_linear_time),
 	};
