@@ -98,14 +98,15 @@ static void handle_fields(struct fields *c, struct handle *h, struct lock *lock,
 		stream_writer_fields(c, h);
 }
 
-/* Encodes or decodes the job of a handle's fence. A record of release 0.9.0 ends before it, and
- * then `job` stays unchanged. */
-static void job_fields(struct fields *c, struct job *job)
+/* Encodes or decodes the job and user of a handle's fence. A record of release 0.9.0 ends before
+ * them, and then they stay unchanged. */
+static void job_fields(struct fields *c, struct job *job, uint32_t *local_uid)
 {
 	if (c->decodes && !reader_left(&c->in))
 		return;
 	FIELD(c, job->holder);
 	FIELD(c, job->group);
+	FIELD(c, *local_uid);
 }
 
 static void position_fields(struct fields *c, struct stream_position *p)
@@ -216,8 +217,9 @@ static void handle_put(struct fs *fs, struct handle *h)
 					     .exclusive = h->mirror_flock == LOCK_EX};
 		handle_fields(&c, h, &lock, &has_fence);
 		if (has_fence) {
-			struct job job = fence_job(fs, h);
-			job_fields(&c, &job);
+			uint32_t local_uid;
+			struct job job = fence_job(fs, h, &local_uid);
+			job_fields(&c, &job, &local_uid);
 		}
 	}
 	kept_put(fs, KEPT_HANDLE, h->id, &c);
@@ -401,9 +403,11 @@ static struct handle *file_reopen(struct fs *fs, struct inode *n, const struct o
 	/* The cluster may have committed the first part of this handle's save at the crash. */
 	h->resumes |= h->fills && n->journal && n->journal->holder == o->id;
 	struct job job = job_of(lock.exclusive ? (pid_t)lock.pid : 0);
-	job_fields(c, &job);
+	uint32_t local_uid = lock.uid;
+	job_fields(c, &job, &local_uid);
 	locks_restore(fs, h, &lock, has_fence && !c->in.failed);
 	fence_set_job(fs, h, job);
+	fence_set_local_uid(fs, h, local_uid);
 	/* A lock on a new file that is lost would exclude nobody. */
 	h->kept.lost |= n->recorded & RECORDED_LOST && !n->file.version && !n->file.st.st_size;
 	return h;

@@ -16,6 +16,7 @@
 #include "fs/locks/lock_lease.h"
 #include "fs/writeback/writeback_drop.h"
 #include "store/tables/lock.h"
+#include "store/owners/id_map.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -35,6 +36,7 @@ struct fence {
 	/* The first file lock that the handle took. lock.owner is 0 if the handle has locks of
 	 * several lock owners. */
 	struct lock lock;
+	uint32_t local_uid;    /* The lock's user on this machine, whose cluster ID can change. */
 	struct entry_id entry; /* The file was opened by this name. */
 	bool for_all;          /* True if the fence covers the file and its name for all users. */
 	struct job job;        /* The job that took the handle's last exclusive lock, or zeros. */
@@ -160,8 +162,11 @@ static void check_fence(struct fs *fs, struct check *c, const struct fence *f, u
 {
 	/* The change concerns the locked file or its name, and not only a neighbour. */
 	bool direct = f->lock.ino == ino || f->entry.name_digest == entry.name_digest;
+	const uint32_t user = uid_to_cluster(f->local_uid);
+	const bool own = f->lock.uid == c->caller || f->lock.uid == c->opener ||
+			 user == c->caller || user == c->opener;
 
-	if (f->lock.uid != c->caller && f->lock.uid != c->opener && !(direct && f->for_all))
+	if (!own && !(direct && f->for_all))
 		return;
 	if (f->lock.lease == c->lease || !is_lost(fs, f)) {
 		c->lease = f->lock.lease;
@@ -528,7 +533,8 @@ static void fence_insert(struct fences *t, struct handle *h, const struct lock *
 
 	/* A fence without a lease would count as lost immediately. */
 	ASSERT(lock->lease != 0);
-	*f = (struct fence){.handle = h, .lock = *lock, .entry = entry};
+	*f = (struct fence){
+		.handle = h, .lock = *lock, .local_uid = uid_to_local(lock->uid), .entry = entry};
 	LIST_INSERT_HEAD(&t->all, f, link);
 	LIST_INSERT_HEAD(&t->by_ino[lock->ino % FENCE_BUCKETS], f, by_ino);
 	LIST_INSERT_HEAD(&t->by_dir[entry.dir % FENCE_BUCKETS], f, by_dir);
@@ -601,6 +607,14 @@ void fence_set_job(struct fs *fs, struct handle *h, struct job job)
 	if (changes)
 		former_jobs_record(fs, h, job);
 	pthread_mutex_unlock(&h->inode->file.lock);
+}
+
+void fence_set_local_uid(struct fs *fs, struct handle *h, uint32_t uid)
+{
+	pthread_mutex_lock(&fs->locks->fences->lock);
+	if (h->fence)
+		h->fence->local_uid = uid;
+	pthread_mutex_unlock(&fs->locks->fences->lock);
 }
 
 void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir)
@@ -804,10 +818,11 @@ struct lock fence_lock(struct fs *fs, const struct handle *h)
 	return lock;
 }
 
-struct job fence_job(struct fs *fs, const struct handle *h)
+struct job fence_job(struct fs *fs, const struct handle *h, uint32_t *local_uid)
 {
 	pthread_mutex_lock(&fs->locks->fences->lock);
 	const struct job job = h->fence ? h->fence->job : (struct job){0};
+	*local_uid = h->fence ? h->fence->local_uid : 0;
 	pthread_mutex_unlock(&fs->locks->fences->lock);
 	return job;
 }

@@ -35,6 +35,8 @@ void fences_free(struct fences *t);
 void fence_add(struct fs *fs, struct handle *h, const struct lock *lock, uint32_t uid);
 /* Makes the handle's fence, if it has one, cover `job` in place of any earlier job. */
 void fence_set_job(struct fs *fs, struct handle *h, struct job job);
+/* Restores the local ID that fence_job has given to an earlier daemon. */
+void fence_set_local_uid(struct fs *fs, struct handle *h, uint32_t uid);
 /* Restores the fence of a handle that an earlier daemon has closed, but not unlocked. */
 void fence_add_closed(struct fs *fs, const struct lock *lock, uint64_t dir);
 /* Call this at a restart with the earlier daemon's lease, once its fences are restored. */
@@ -66,8 +68,8 @@ bool fence_has_record_lock(struct fs *fs, const struct handle *h, pid_t thread);
 /* Returns a lock from which fence_add would make the handle's fence. It is zeroed if the handle has
  * no fence. */
 struct lock fence_lock(struct fs *fs, const struct handle *h);
-/* Returns the job that the handle's fence covers, or zeros. */
-struct job fence_job(struct fs *fs, const struct handle *h);
+/* Returns the job that the handle's fence covers, and its user's local ID, or zeros. */
+struct job fence_job(struct fs *fs, const struct handle *h, uint32_t *local_uid);
 /* Returns whether the handle's fence covers its file for all users. */
 bool fence_is_for_all(struct fs *fs, const struct handle *h);
 

@@ -291,6 +291,34 @@ descriptors_from_before_the_switch_keep_their_user() {
 	done
 }
 
+# The locks are shared, so they fence no job, but only their user in their directory.
+# TEST: accounts_machines 4
+a_lock_from_before_the_switch_fences_its_user() {
+	four_machines
+	members_before_the_switch bob
+	stop b
+	start b keep_mount=60s
+	serving b
+	for holder_on in 'a ann' 'b bob'; do
+		set -- $holder_on
+		as $1 $2 mkdir $1/$2.d
+		as $1 $2 sh -c "echo \$\$; exec 9>$1/$2.d/lock; flock -s 9; exec sleep 600" \
+			>daemon.$2 2>&1 &
+		eventually eval "ctl_at a locks | grep -q $2.d/lock"
+	done
+	ctl_at a confirm >/dev/null
+	for one in a b; do eventually goes_by_names $one; done
+	stop b
+	start b keep_mount=60s
+	serving b
+	for lease in $(ctl_at a lease list | sed 1d | cut -c-16); do
+		ctl_at a lease revoke $lease >/dev/null
+	done
+	expect_failure 1 'Input/output error' as a ann mkdir a/ann.d/late
+	expect_failure 1 'Input/output error' as b bob mkdir b/bob.d/late
+	at b umount -l b
+}
+
 # Replaces the cluster by one that has the contents of a backup, and only the member a.
 restore_on_a() {
 	ctl_at a snapshot save backup >/dev/null 2>&1
