@@ -9,7 +9,6 @@
 #include "base/clock.h"
 #include "fs/cache/event_thread.h"
 #include "fs/fuse/interrupt.h"
-#include "fs/owners/owners.h"
 #include "fs/virtual/watch_index.h"
 #include "store/owners/id_map.h"
 #include "store/tables/user_share.h"
@@ -80,6 +79,7 @@ struct stream {
 
 struct streams {
 	struct fs *fs;
+	bool (*lacks_map)(struct fs *fs);
 	struct store *store;
 	struct watch_hub *hub;
 	pthread_mutex_t lock; /* This lock guards the fields below. */
@@ -175,7 +175,7 @@ static void begin_turn(struct stream *s)
 /* Translates the opener's IDs, or pauses the scan while no map is right for all files. */
 static void follow_map(struct stream *s)
 {
-	s->lacks_map = owners_are_unsettled(s->streams->fs);
+	s->lacks_map = s->streams->lacks_map(s->streams->fs);
 	s->lines.paused |= s->lacks_map;
 	s->reader.user.uid = uid_to_cluster(s->opener.uid);
 	for (size_t i = 0; i < s->opener.groups_count; i++)
@@ -424,11 +424,12 @@ static int on_idle(void *ctx)
 
 /* --- Opening, reading and closing streams --- */
 
-struct streams *streams_new(struct fs *fs, struct store *store)
+struct streams *streams_new(struct fs *fs, struct store *store, bool (*lacks_map)(struct fs *fs))
 {
 	struct streams *t = xcalloc(1, sizeof(*t));
 
 	t->fs = fs;
+	t->lacks_map = lacks_map;
 	t->store = store;
 	t->hub = store_watch(store);
 	pthread_mutex_init(&t->lock, NULL);

@@ -29,7 +29,8 @@
 struct stream;
 struct streams;
 
-struct streams *streams_new(struct fs *fs, struct store *s);
+/* Users' streams wait while `lacks_map` says that the map of IDs may be wrong. */
+struct streams *streams_new(struct fs *fs, struct store *s, bool (*lacks_map)(struct fs *fs));
 /* Fails all waiting and future reads with ESHUTDOWN. Call it again when no read can be in flight,
  * before the FUSE session ends. `t` may be NULL. */
 void streams_end(struct streams *t);

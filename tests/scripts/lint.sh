@@ -31,7 +31,7 @@ below() { top=$1; shift; for name; do printf '%s/%s ' "$top" "$name"; done; }
 order="base $(below raft core wal transport)
 store/mvcc store $(below store command owners history tables apply watch protocol client members \
 	snapshot recovery health retention space replica endpoint)
-$(below fs inode fuse cache virtual writeback renamed locks leased owners ops inotify) fs
+$(below fs inode fuse cache virtual writeback renamed locks owners leased ops inotify) fs
 cmd/lib cmd/tallyfs cmd/tallyctl
 $(below cmd/tallyctl locate service tree history keys programs cluster backup cli)
 cmd/packaging
