@@ -1,6 +1,9 @@
-/* A library for LD_PRELOAD that plays a user who wins a race. After an fstatat(2) of the name
- * "exchanged", it exchanges that file with "spare" in the working directory. After a readlink(2)
- * of the name "vanishing", it removes that link. */
+/* A library for LD_PRELOAD that plays a user who wins a race. Once fstatat(2), or for a regular
+ * file readdir(3), has reported the type of the name "exchanged", it exchanges that file with
+ * "spare" in the working directory. After a readlink(2) of the name "vanishing", it removes that
+ * link. */
+#include <dirent.h>
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -15,6 +18,17 @@ int fstatat(int dir, const char *name, struct stat *st, int flags)
 	if (result == 0 && strcmp(name, "exchanged") == 0)
 		renameat2(dir, name, AT_FDCWD, "spare", RENAME_EXCHANGE);
 	return result;
+}
+
+struct dirent *readdir(DIR *dir)
+{
+	__typeof__(readdir) *real;
+
+	*(void **)&real = dlsym(RTLD_NEXT, "readdir");
+	struct dirent *e = real(dir);
+	if (e && e->d_type == DT_REG && strcmp(e->d_name, "exchanged") == 0)
+		renameat2(dirfd(dir), e->d_name, AT_FDCWD, "spare", RENAME_EXCHANGE);
+	return e;
 }
 
 ssize_t readlink(const char *path, char *target, size_t size)

@@ -141,18 +141,18 @@ undo_refuses_to_restore_a_file_into_a_less_private_directory() {
 	expect_output secret ls d/sub
 }
 
-# Each lookup compares 1 GiB, while the kernel keeps writers out of the directory.
+# Each lookup compares 480 MiB, while the kernel keeps writers out of the directory.
 # TEST: cluster_up 1 allow_other,timeout=30s,writeback_idle=0
 too_many_expensive_history_lookups_fail_with_ebusy() {
-	# Make 70 versions of 8 MiB that differ only in their last 4 bytes.
-	head -c 8M /dev/zero | tr '\0' x >f
-	for i in $(seq 70); do
-		printf %4d $i | dd of=f bs=4 seek=2097151 conv=notrunc status=none
+	# Make 30 versions of 8 MiB that differ only in their last 4 bytes, as separate files, which
+	# share no block.
+	for i in $(seq 30); do
+		{ head -c 8M /dev/zero | tr '\0' x; printf %4d $i; } >new && mv new f
 	done
 	# Some of 100 parallel lookups are refused. A later one works.
 	seq -f f@-%g 100 199 | setpriv --reuid 1234 xargs -P100 -n1 stat 2>&1 |
 		grep -o 'resource busy' | uniq | output_is 'resource busy'
-	expect_output '  69' setpriv --reuid 1234 tail -c4 f@-1
+	expect_output '  29' setpriv --reuid 1234 tail -c4 f@-1
 }
 
 # Each change is made with another login uid, as after sudo. The login is shown only if root has

@@ -97,7 +97,7 @@ publish_chown_and_chmod_behave_like_rsync() {
 }
 
 publish_takes_owner_and_mode_from_the_file_that_it_reads() {
-	# The library swaps "exchanged" and "spare" right after tallyctl's stat.
+	# The library swaps "exchanged" and "spare" as soon as tallyctl knows the type.
 	publish_with_race() {
 		ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0 \
 			LD_PRELOAD=${ctl%/*}/tests/cluster/exchange_after_stat.so \
