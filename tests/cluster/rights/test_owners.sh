@@ -162,6 +162,8 @@ old_numbers_are_converted_and_never_come_back() {
 		refused $one bob ann
 		for name in ann bob; do refused $one $name deleted@$old; done
 	done
+	# Any of the three accounts that had this file's number may have got it as its cluster ID.
+	refused c eve deleted@$old
 	ctl_at a log a | grep -q 'now go by name' || wrong 'the log lacks the conversion'
 	expect_failure 1 'before owners went by name' ctl_at a rollback a/deleted $old
 	expect_failure 1 'before owners went by name' ctl_at a undo a/deleted
