@@ -83,20 +83,30 @@ void retry_renew(struct fs *fs, pid_t thread)
 		r->refused_ns = clock_mono_ns();
 }
 
-/* Records which file the retry's LOOKUP has found, for retry_may_have_found. */
+/* Records which file the retry's LOOKUP has found, and under which name. */
 void retry_note_file(struct fs *fs, pid_t thread, const struct inode *dir, const char *name,
 		     uint64_t node_id)
 {
 	struct retry *r = find_retry(fs, thread);
 
-	if (!r || !r->file.inode)
+	if (!r || (r->state == RETRY_IDLE && !r->name_hash))
 		return;
 	uint64_t name_hash = inode_name_hash(dir, name);
 	/* The kernel repeats the last LOOKUP of a walk if the name has got another inode. */
 	if (r->state != RETRY_IDLE || r->name_hash == name_hash) {
 		r->name_hash = name_hash;
 		r->node_id = node_id;
+	} else {
+		r->name_hash = 0;
 	}
+}
+
+bool retry_may_repeat_lookup(struct fs *fs, pid_t thread, uint64_t name_hash, int64_t limit_ns)
+{
+	const struct retry *r = find_retry(fs, thread);
+
+	return r && r->name_hash == name_hash && !r->has_opened &&
+	       is_within(r->refused_ns, limit_ns);
 }
 
 bool retry_may_have_found(struct fs *fs, pid_t thread, uint64_t node_id)

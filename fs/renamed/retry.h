@@ -34,8 +34,8 @@ int retry_refuse(struct fs *fs, pid_t thread, struct refusal what);
 struct refusal retry_advance(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Resets the time of the thread's last ESTALE to now. */
 void retry_renew(struct fs *fs, pid_t thread);
-/* If the thread got ESTALE for a file, records which file its retry has found, for
- * retry_may_have_found. Call it before retry_end_walk. */
+/* If the thread got ESTALE, records which file its retry has found, for retry_may_have_found and
+ * retry_may_repeat_lookup. Call it before retry_end_walk. */
 void retry_note_file(struct fs *fs, pid_t thread, const struct inode *dir, const char *name,
 		     uint64_t node_id);
 /* Records that the thread's path walk is over. */
@@ -55,6 +55,9 @@ bool retry_was_for_dir(struct fs *fs, pid_t thread);
 bool retry_may_open(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Returns whether the thread has got ESTALE, and its second walk is not over. */
 bool retry_is_walking(struct fs *fs, pid_t thread, int64_t limit_ns);
+/* Returns whether a LOOKUP of this name may still belong to that walk. The kernel repeats the last
+ * LOOKUP of a walk if the name has got another inode. */
+bool retry_may_repeat_lookup(struct fs *fs, pid_t thread, uint64_t name_hash, int64_t limit_ns);
 /* Returns the cause of the thread's ESTALE if no directory request has followed it, or zeros. */
 struct refusal retry_peek(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Returns the serial number of the file for which the current call has got ESTALE, or 0. If there

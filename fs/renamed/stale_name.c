@@ -193,12 +193,15 @@ int stale_name_check_shrunk(const struct request *rq, bool by_path)
 
 bool stale_name_may_be_source(const struct request *rq, const struct inode *n)
 {
-	if (n->kind != INODE_FILE || n->file.version <= n->dentry.found_revision ||
-	    n->dentry.name_hash == inode_name_hash(rq->inode, rq->name))
+	if (n->kind != INODE_FILE || n->file.version <= n->dentry.found_revision)
 		return false;
+	const uint64_t name_hash = inode_name_hash(rq->inode, rq->name);
+	const int64_t limit_ns = REPEAT_NS + request_age_ns(rq);
 	/* A retry can't be refused again. Its source, if it has one, has ended the walk. */
-	return (last_lookup_matches(rq, n) || entry_may_be_cached(rq, n)) &&
-	       !retry_is_walking(rq->fs, rq->pid, REPEAT_NS + request_age_ns(rq));
+	return n->dentry.name_hash != name_hash &&
+	       (last_lookup_matches(rq, n) || entry_may_be_cached(rq, n)) &&
+	       !retry_is_walking(rq->fs, rq->pid, limit_ns) &&
+	       !retry_may_repeat_lookup(rq->fs, rq->pid, name_hash, limit_ns);
 }
 
 static void stale_name_checked(struct request *rq, int error)

@@ -309,6 +309,49 @@ static bool play_evicted_inode(unsigned occasion, unsigned *count)
 	return plan.occasions > occasion;
 }
 
+static char other_file[PATH_BYTES];
+
+static void rename_spare_file(void)
+{
+	remote_rename(spare_file, file, 0);
+}
+
+static void rename_other_file(void)
+{
+	remote_rename(other_file, file, 0);
+}
+
+/* Two open files are renamed over a third. The kernel repeats the last LOOKUP of its retry, which
+ * then looks like that of a rename's target. Returns whether the open has lasted until the second
+ * change. */
+static bool play_cached_replacements(unsigned first, unsigned second, unsigned *count)
+{
+	static const struct race race = {.changes = {rename_spare_file, rename_other_file}};
+	const unsigned number = ++*count;
+	const struct caller racer = {'a', FIRST_PID + number, OWNER, change_if_due, NULL};
+	const struct caller closer = {'a', racer.pid, OWNER, NULL, NULL};
+	const char *const paths[] = {file, spare_file, other_file};
+	struct open_file f, kept[COUNT(paths)];
+
+	trace_clear();
+	make_directories(number);
+	snprintf(other_file, sizeof(other_file), "d%u/other", number);
+	for (size_t i = 0; i < COUNT(paths); i++) {
+		remote_save(paths[i], "text");
+		task_sleep(100 * MS);
+		MUST(sys_open(&holder, paths[i], O_RDONLY, &kept[i]));
+	}
+	plan = (struct plan){.race = &race, .at = {first, second}};
+	MUST(sys_open(&racer, file, O_RDONLY, &f));
+	MUST(sys_close(&closer, &f));
+	for (size_t i = 0; i < COUNT(paths); i++)
+		MUST(sys_close(&holder, &kept[i]));
+	wire_drain();
+	cache_drop();
+	wire_drain();
+	return plan.occasions > second;
+}
+
 void two_changes_play(void *count)
 {
 	if (setup.serial)
@@ -319,6 +362,9 @@ void two_changes_play(void *count)
 		for (unsigned first = 0; play(race, first, first, count); first++)
 			for (unsigned second = first + 1; play(race, first, second, count);)
 				second++;
+	for (unsigned first = 0; play_cached_replacements(first, first, count); first++)
+		for (unsigned second = first + 1; play_cached_replacements(first, second, count);)
+			second++;
 	for (unsigned occasion = 0; play_blocked_expiry(occasion, count);)
 		occasion++;
 	for (unsigned occasion = 0; play_evicted_inode(occasion, count);)
