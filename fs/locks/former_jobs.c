@@ -1,6 +1,6 @@
 /* former_jobs.c: DATA/lock_jobs is an array of struct job_record. It is never synced, because no
- * job outlives a reboot. The first JOBS_MAX records are of earlier mounts, and each handle of the
- * current mount has one after those.
+ * job outlives a reboot. The records with even numbers are of earlier mounts, and each handle of
+ * the current mount has an odd one. So the users' shares of handles are the only limit.
  *
  * Following /proc/PID/fd/N can wait for an execve(2) that waits for this daemon. So a separate
  * thread does that, and a job stays fenced while that thread is late. */
@@ -23,7 +23,6 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#define JOBS_MAX 256u
 #define CHECK_SECONDS 2
 
 struct job_record {
@@ -34,19 +33,22 @@ struct job_record {
 
 struct former_job {
 	struct job_record record;
+	uint64_t slot;       /* The number of the record in the file. */
 	char descriptor[32]; /* /proc/PID/fd/N, by which the job last had the file open, or "". */
 };
 
 struct former_jobs {
-	pthread_mutex_t lock; /* Guards `all`. */
-	struct former_job all[JOBS_MAX];
-	atomic_uint count; /* The used records, which write paths read without the mutex. */
+	size_t loaded;        /* The length of both arrays. */
+	pthread_mutex_t lock; /* Guards `all` and `turn`. */
+	struct former_job *all;
+	size_t turn;
+	atomic_size_t count; /* The used records, which write paths read without the mutex. */
 	atomic_int logged_error;
 
 	pthread_mutex_t check_lock; /* Guards the rest, which a running thread borrows. */
 	pthread_t thread;
 	bool is_late; /* True if the thread has not been joined. */
-	struct former_job checked[JOBS_MAX];
+	struct former_job *checked;
 };
 
 struct former_jobs *former_jobs_new(void)
@@ -64,6 +66,8 @@ void former_jobs_free(struct former_jobs *t)
 		return; /* The thread keeps it until the daemon exits. */
 	pthread_mutex_destroy(&t->lock);
 	pthread_mutex_destroy(&t->check_lock);
+	free(t->all);
+	free(t->checked);
 	free(t);
 }
 
@@ -83,13 +87,11 @@ static void write_record(struct fs *fs, uint64_t slot, const struct job_record *
 }
 
 /* Ends a fence. The caller holds the mutex. */
-static void drop(struct fs *fs, unsigned slot)
+static void drop(struct fs *fs, struct former_job *j)
 {
-	struct former_jobs *t = fs->locks->former;
-
-	t->all[slot] = (struct former_job){0};
-	t->count--;
-	write_record(fs, slot, &t->all[slot].record);
+	j->record = (struct job_record){0};
+	fs->locks->former->count--;
+	write_record(fs, j->slot, &j->record);
 }
 
 static bool is_file_of(const struct job_record *r, const struct statx *st)
@@ -134,9 +136,11 @@ static void find_descriptors(struct former_job *jobs, size_t count)
 	job_cache_free(cache);
 }
 
-static void *run_check(void *jobs)
+static void *run_check(void *arg)
 {
-	find_descriptors(jobs, JOBS_MAX);
+	struct former_jobs *t = arg;
+
+	find_descriptors(t->checked, t->loaded);
 	return NULL;
 }
 
@@ -146,9 +150,9 @@ static bool check_copy(struct former_jobs *t)
 	const struct timespec until = {.tv_sec = time(NULL) + CHECK_SECONDS};
 
 	pthread_mutex_lock(&t->lock);
-	memcpy(t->checked, t->all, sizeof(t->all));
+	memcpy(t->checked, t->all, t->loaded * sizeof(*t->all));
 	pthread_mutex_unlock(&t->lock);
-	if (thread_start(&t->thread, "former-jobs", run_check, t->checked) != 0)
+	if (thread_start(&t->thread, "former-jobs", run_check, t) != 0)
 		return false;
 	t->is_late = pthread_timedjoin_np(t->thread, NULL, &until) != 0;
 	return !t->is_late;
@@ -159,11 +163,11 @@ static void take_results(struct fs *fs)
 	struct former_jobs *t = fs->locks->former;
 
 	pthread_mutex_lock(&t->lock);
-	for (unsigned i = 0; i < JOBS_MAX; i++) {
+	for (size_t i = 0; i < t->loaded; i++) {
 		if (t->all[i].record.job.holder && t->checked[i].descriptor[0])
 			t->all[i] = t->checked[i];
 		else if (t->all[i].record.job.holder)
-			drop(fs, i);
+			drop(fs, &t->all[i]);
 	}
 	pthread_mutex_unlock(&t->lock);
 }
@@ -183,41 +187,57 @@ static void drop_closed(struct fs *fs)
 	pthread_mutex_unlock(&t->check_lock);
 }
 
+static int by_holder(const void *a, const void *b)
+{
+	const struct former_job *x = a, *y = b;
+
+	return x->record.job.holder - y->record.job.holder;
+}
+
+/* Keeps the loaded jobs that still have their files open, and starts a new file with them. */
+static void keep_running_jobs(struct fs *fs, const char *path)
+{
+	struct former_jobs *t = fs->locks->former;
+	size_t kept = 0;
+	pid_t logged = 0;
+
+	qsort(t->all, t->loaded, sizeof(*t->all), by_holder);
+	find_descriptors(t->all, t->loaded);
+	unlink(path);
+	for (struct former_job *j = t->all; j < t->all + t->loaded; j++) {
+		if (!j->descriptor[0])
+			continue;
+		j->slot = 2 * kept;
+		write_record(fs, j->slot, &j->record);
+		if (j->record.job.holder != logged)
+			log_warn("process %d has lost its lock with the previous mount, so its "
+				 "job's changes fail with EIO: stop the process and its children",
+				 (int)j->record.job.holder);
+		logged = j->record.job.holder;
+		t->all[kept++] = *j;
+	}
+	t->loaded = kept;
+}
+
 void former_jobs_load(struct fs *fs, bool is_same_mount)
 {
 	struct former_jobs *t = fs->locks->former;
 	char path[DATADIR_PATH_BYTES];
-	struct writer bytes = {0}, found = {0};
+	struct writer bytes = {0};
 
 	datadir_path(fs->settings->data, DATADIR_LOCK_JOBS, path);
 	read_whole(AT_FDCWD, path, &bytes);
 	const struct job_record *records = (const void *)bytes.data;
-	for (size_t i = 0; i < bytes.size / sizeof(*records); i++) {
-		const struct former_job j = {.record = records[i]};
-		if (j.record.job.holder && !is_same_mount) {
-			writer_raw(&found, &j, sizeof(j));
-		} else if (j.record.job.holder && i < JOBS_MAX) {
-			t->all[i] = j;
-			t->count++;
-		}
-	}
-	struct former_job *jobs = (void *)found.data;
-	const size_t count = found.size / sizeof(*jobs);
-	if (count > 0)
-		find_descriptors(jobs, count);
-	if (!is_same_mount)
-		unlink(path);
-	for (size_t i = 0; i < count && t->count < JOBS_MAX; i++) {
-		if (!jobs[i].descriptor[0])
-			continue;
-		write_record(fs, t->count, &jobs[i].record);
-		t->all[t->count++] = jobs[i];
-		log_warn("process %d has lost its lock with the previous mount, so its job's "
-			 "changes fail with EIO: stop the process and its children",
-			 (int)jobs[i].record.job.holder);
-	}
-	writer_free(&found);
+	const size_t slots = bytes.size / sizeof(*records);
+	t->all = xcalloc(slots + 1, sizeof(*t->all));
+	for (size_t i = 0; i < slots; i += is_same_mount ? 2 : 1)
+		if (records[i].job.holder)
+			t->all[t->loaded++] = (struct former_job){.record = records[i], .slot = i};
 	writer_free(&bytes);
+	if (!is_same_mount)
+		keep_running_jobs(fs, path);
+	t->checked = xcalloc(t->loaded + 1, sizeof(*t->checked));
+	t->count = t->loaded;
 }
 
 void former_jobs_record(struct fs *fs, const struct handle *h, struct job job)
@@ -226,48 +246,63 @@ void former_jobs_record(struct fs *fs, const struct handle *h, struct job job)
 	const struct job_record r = {job, fs->device, h->inode->file.st.st_ino, h->inode->ino};
 
 	/* The low half of an id is an index (node_ids.h). */
-	write_record(fs, (uint64_t)JOBS_MAX + (uint32_t)h->id, &r);
+	write_record(fs, 2 * (uint64_t)(uint32_t)h->id + 1, &r);
 	if (!job.holder || t->count == 0)
 		return;
 	pthread_mutex_lock(&t->lock);
-	for (unsigned i = 0; i < JOBS_MAX; i++)
-		if (t->all[i].record.job.holder == job.holder && t->all[i].record.ino == r.ino)
-			drop(fs, i);
+	for (struct former_job *j = t->all; j < t->all + t->loaded; j++)
+		if (j->record.job.holder == job.holder && j->record.ino == r.ino)
+			drop(fs, j);
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* Returns whether `thread` belongs to any of the jobs. Sets *any_closed if a descriptor is gone. */
-static bool any_includes(struct former_jobs *t, struct job_cache *callers, pid_t thread,
-			 bool *any_closed)
+/* Returns whether `thread` belongs to any of the jobs. */
+static bool any_includes(struct former_jobs *t, struct job_cache *callers, pid_t thread)
 {
-	struct job jobs[JOBS_MAX];
-	unsigned count = 0;
-	struct stat st;
+	struct job *jobs = xmalloc(t->loaded * sizeof(*jobs));
+	size_t count = 0;
 
 	pthread_mutex_lock(&t->lock);
-	for (const struct former_job *j = t->all; j < t->all + JOBS_MAX; j++) {
-		if (!j->record.job.holder)
-			continue;
-		jobs[count++] = j->record.job;
-		/* Unlike following the link, looking it up never waits for the process. */
-		*any_closed |= lstat(j->descriptor, &st) != 0;
-	}
+	/* The records of one job are adjacent. */
+	for (const struct former_job *j = t->all; j < t->all + t->loaded; j++)
+		if (j->record.job.holder &&
+		    (count == 0 || memcmp(&jobs[count - 1], &j->record.job, sizeof(*jobs)) != 0))
+			jobs[count++] = j->record.job;
 	pthread_mutex_unlock(&t->lock);
 	while (count > 0 && !job_includes(callers, jobs[count - 1], thread))
 		count--;
+	free(jobs);
 	return count > 0;
+}
+
+/* Returns whether the descriptor of the next job in turn is gone. Looking at only one keeps a job
+ * with many locks from slowing down the calls of other users. */
+static bool next_is_closed(struct former_jobs *t)
+{
+	bool is_closed = false;
+	struct stat st;
+
+	pthread_mutex_lock(&t->lock);
+	if (t->count > 0) {
+		do
+			t->turn = (t->turn + 1) % t->loaded;
+		while (!t->all[t->turn].record.job.holder);
+		/* Unlike following the link, looking it up never waits for the process. */
+		is_closed = lstat(t->all[t->turn].descriptor, &st) != 0;
+	}
+	pthread_mutex_unlock(&t->lock);
+	return is_closed;
 }
 
 bool former_jobs_include(struct fs *fs, struct job_cache *callers, pid_t thread)
 {
 	struct former_jobs *t = fs->locks->former;
-	bool any_closed = false;
 
 	if (t->count == 0 || thread <= 0)
 		return false;
 	/* A descriptor that still exists may have become another file's. */
-	const bool is_suspect = any_includes(t, callers, thread, &any_closed);
-	if (is_suspect || any_closed)
+	const bool is_suspect = any_includes(t, callers, thread);
+	if (is_suspect || next_is_closed(t))
 		drop_closed(fs);
-	return is_suspect && any_includes(t, callers, thread, &any_closed);
+	return is_suspect && any_includes(t, callers, thread);
 }

@@ -827,6 +827,36 @@ static void a_bystanders_descriptor_keeps_no_former_job_fenced(void **state)
 	close(sockets[0]);
 }
 
+static void a_job_with_many_locks_takes_the_fence_from_no_other_job(void **state)
+{
+	enum { LOCKS = 300 };
+	int sockets[2];
+	char byte = 0;
+
+	(void)state;
+	victim_cluster_up(1, LASTING);
+	close(lock_directory("d"));
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets), 0);
+	const pid_t other = fork();
+	if (other == 0) {
+		close(sockets[0]);
+		for (int i = 0; i < LOCKS; i++)
+			if (flock(open(victim_path(formatted("%d", i)), O_CREAT, 0600), LOCK_EX))
+				_exit(1);
+		_exit(write(sockets[1], &byte, 1) != 1 || read(sockets[1], &byte, 1) != 0);
+	}
+	close(sockets[1]);
+	assert_int_equal(read(sockets[0], &byte, 1), 1);
+	const int lock = hold(must_open(victim_path("d/lock"), O_RDONLY));
+	victim_restart("");
+	const int late = file_write(victim_path("d/f"), "late");
+	close(lock);
+	assert_int_equal(shutdown(sockets[0], SHUT_WR) || close(sockets[0]), 0);
+	assert_int_equal(waitpid(other, NULL, 0), other);
+	assert_int_equal(late, -EIO);
+	assert_int_equal(file_write(victim_path("d/f"), "unlocked"), 0);
+}
+
 /* A program opens its PID file and forks a daemon, which locks it. The program exits only then. */
 static _Noreturn void run_daemon(int socket, const char *lock, const char *target)
 {
@@ -1026,6 +1056,7 @@ int main(void)
 		OWN(a_former_job_stays_fenced_when_a_daemon_takes_the_new_mount_over),
 		OWN(the_fence_of_a_former_job_follows_the_file_and_not_a_descriptor_number),
 		OWN(a_bystanders_descriptor_keeps_no_former_job_fenced),
+		OWN(a_job_with_many_locks_takes_the_fence_from_no_other_job),
 		SHARED(a_lost_lock_fences_a_daemon_whose_parent_opened_the_file),
 		SHARED(a_lost_exclusive_lock_fences_its_holder_in_the_whole_mount),
 		SHARED(a_write_stays_fenced_while_its_job_has_another_lock),
