@@ -13,7 +13,7 @@ enum cow_reason {
 };
 
 /* Returns why overwriting the regular file `fd` needs new blocks. This may read the file's whole
- * list of extents, and wait for the disk. */
+ * list of extents, and wait for the disk. For a directory, COW_FLAG applies to its new files. */
 enum cow_reason cow_reason_of(int fd);
 
 /* Sets FS_NOCOW_FL on a directory on btrfs, like `chattr +C`. Files and directories that are

@@ -165,13 +165,8 @@ static void check_copy_on_write(struct findings *f, const struct node_config *c)
 		     reason == COW_SHARED ? "shares blocks with a snapshot or a reflink copy"
 					  : "is copy-on-write");
 	if (reason == COW_FLAG)
-		findings_remedy(f,
-				"make space for a copy of the store, stop the node, run `cd %s && "
-				"chattr +C . && for f in "
-				"store/data.mdb%s; do cp -p --reflink=never $f node.new && sync "
-				"node.new && mv node.new $f || { rm -f node.new; break; }; done`, "
-				"and start it again",
-				shell_word(data).text, c->mirror ? "" : " wal/*.wal");
+		findings_remedy(f, "make space on this disk for a copy of the store and 512 MiB; "
+				   "the running node then converts it");
 	else if (reason == COW_SHARED)
 		findings_remedy(f, "delete those snapshots or copies, and exclude this directory "
 				   "from new ones; use `tallyctl backup FILE`");

@@ -193,6 +193,11 @@ int wal_disk_remove(struct wal_disk *d, const struct wal_segment *s)
 	return 0;
 }
 
+bool wal_disk_can_end_cow(const struct wal_disk *d, int fd)
+{
+	return cow_reason_of(fd) == COW_FLAG && cow_reason_of(d->dir_fd) != COW_FLAG;
+}
+
 int wal_file_size(int fd, uint64_t *out)
 {
 	struct stat st;

@@ -55,6 +55,8 @@ int wal_disk_install(struct wal_disk *d, const struct wal_segment *s);
 void wal_disk_remove_temporary(struct wal_disk *d);
 /* Removes a segment file and syncs the directory, so that segments always disappear in order. */
 int wal_disk_remove(struct wal_disk *d, const struct wal_segment *s);
+/* Returns whether the segment `fd` is copy-on-write (base/cow.h), but a new one would not be. */
+bool wal_disk_can_end_cow(const struct wal_disk *d, int fd);
 
 int wal_file_size(int fd, uint64_t *out);
 /* Reads exactly `size` bytes. Returns -ENODATA if the file is too short. */

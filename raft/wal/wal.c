@@ -129,6 +129,17 @@ static int sync_existing_log(struct wal *w, struct error *why)
 	return 0;
 }
 
+/* Leaves a copy-on-write segment, which takes no votes on a full disk. A quiet node would use it
+ * for months. Without space for a new one, the log continues in it. */
+static int leave_cow_segment(struct wal *w, struct error *why)
+{
+	const int rc = wal_disk_can_end_cow(&w->disk, w->fd) ? wal_begin_segment(w, 0) : 0;
+
+	if (rc != 0 && rc != -ENOSPC)
+		return error_fail(why, rc, "%s: writing the log: %s", w->disk.path, strerror(-rc));
+	return 0;
+}
+
 static struct wal *wal_new(void)
 {
 	struct wal *w = xcalloc(1, sizeof(*w));
@@ -162,6 +173,8 @@ int wal_open(const struct wal_config *config, struct wal **out, struct error *wh
 		rc = sync_existing_log(w, why);
 	if (rc == 0)
 		rc = advance_epoch(w, config->boot_random, why);
+	if (rc == 0)
+		rc = leave_cow_segment(w, why);
 	if (rc != 0) {
 		wal_close(w);
 		return rc;

@@ -367,7 +367,7 @@ static bool committer_is_awaited(void *ctx)
 static bool shrink_is_worthwhile(struct mvcc *m)
 {
 	uint64_t file = backend_file_bytes(m->backend), used = atomic_load(&m->used_bytes);
-	return sweep_wants_copy(m) ||
+	return sweep_wants_copy(m) || m->committer.needs_conversion ||
 	       (file / SHRINK_FACTOR >= used &&
 		file - used >= (m->sparse ? MIRROR_FREE_BYTES_MIN : FREE_BYTES_MIN));
 }
@@ -431,6 +431,7 @@ static int rewrite_lmdb_file(struct mvcc *m)
 	pthread_rwlock_wrlock(&m->lock);
 	m->backend = copy;
 	pthread_rwlock_unlock(&m->lock);
+	m->committer.needs_conversion = false;
 	backend_retire(old);
 	mvcc_release_pages(m);
 	if (!sync_error && (error = sweep_note_copy(m)) && error != -EAGAIN)
@@ -690,6 +691,7 @@ int committer_start(struct mvcc *m)
 	c->committed = m->state.applied;
 	c->shrink_ns = c->trim_ns = INT64_MAX; /* Not scheduled. */
 	atomic_store(&c->logged, UINT64_MAX); /* Commits don't wait until a log reports progress. */
+	c->needs_conversion = cow_reason_of(m->backend->fd) == COW_FLAG;
 	count_used(m);
 	schedule_shrink(m, 0);
 	int rc = pthread_create(&c->thread, NULL, committer_main, m);

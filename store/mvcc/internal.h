@@ -74,6 +74,9 @@ struct committer {
 	int64_t used_ns; /* The earliest time at which the used LMDB pages are counted again. */
 	/* The time at which the LMDB file is replaced by a smaller copy, or INT64_MAX. */
 	int64_t shrink_ns;
+	/* True until a file that was opened with COW_FLAG is copied. The copy inherits FS_NOCOW_FL
+	 * from its directory (store/datadir.c). */
+	bool needs_conversion;
 };
 
 /* A staged write that currently exists: a large write whose chunks arrive in several log

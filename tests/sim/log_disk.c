@@ -189,6 +189,12 @@ int wal_file_allocate(int fd, uint64_t from, uint64_t to)
 	return wal_file_zero(fd, from, to);
 }
 
+bool wal_disk_can_end_cow(const struct wal_disk *d, int fd)
+{
+	(void)d, (void)fd;
+	return false;
+}
+
 void wal_file_evict(int fd, uint64_t end)
 {
 	(void)fd, (void)end;

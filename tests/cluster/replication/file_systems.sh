@@ -21,6 +21,21 @@ on_btrfs_new_data_is_not_copy_on_write() {
 	assert_not_copy_on_write $d1/other/new
 }
 
+make_data_copy_on_write() (
+	cd $d1 || exit
+	chattr -C . store wal
+	for f in store/data.mdb wal/*.wal; do
+		cat $f >new
+		mv new $f
+	done
+)
+
+# Only the last segment of the log is still written.
+is_converted() {
+	lsattr $d1/store/data.mdb "$(find $d1 -name '*.wal' | sort | tail -n 1)" >flags
+	[ "$(awk '$1 ~ /C/' flags | wc -l)" = 2 ]
+}
+
 take_snapshot_that_doctor_reports() {
 	mount $(losetup -nO NAME -j $d1.img) $d1.top
 	btrfs -q subvolume snapshot $d1.top $d1.top/snapshot

@@ -158,32 +158,44 @@ static void assert_deleting_frees_a_full_store(struct cluster *c)
 	}
 }
 
-/* The data files are rewritten as copy-on-write files, as an older version has left them. The node
- * must survive a full disk with those, and doctor's command must convert them. */
-static void on_btrfs_old_data_stays_writable_and_doctor_converts_it(void **state)
+/* Restarts the node on copy-on-write files, as an older version or cp(1) has left them. */
+static void restart_with_copy_on_write(struct cluster *c)
+{
+	assert_int_equal(node_terminate(c, N1), 0);
+	assert_script_succeeds(c, "make_data_copy_on_write");
+	node_start(c, N1);
+}
+
+static void on_btrfs_old_data_is_converted_and_stays_writable(void **state)
 {
 	(void)state;
 	disk_require("btrfs");
 	struct cluster *c = start_on_disk_of_mib(/*megabytes=*/200, "timeout=15s");
-	assert_int_equal(node_terminate(c, N1), 0);
-	assert_script_prints(
-		c,
-		"cd $d1; chattr -C . store wal; for f in store/data.mdb wal/*.wal; do\n"
-		"cat $f >new; mv new $f; done",
-		"");
-	node_start(c, N1);
-	assert_script_prints(c, "ctl1 doctor >said || :; grep -c 'is copy-on-write' said", "1\n");
+	restart_with_copy_on_write(c);
+	assert_script_prints(c, "eventually is_converted; cat $m1/kept", "old\n");
 	fill_store(c->nodes[N1].mount, 'b');
 	assert_script_prints(c, "rm -f $m1/b*[0-5]", "");
 	assert_true(wait_until(saves_large_file, c->nodes[N1].mount, 2 * CLUSTER_WAIT_MS));
 	assert_deleting_frees_a_full_store(c);
-	assert_int_equal(node_terminate(c, N1), 0);
+}
+
+static void on_btrfs_old_data_is_converted_once_the_disk_has_space(void **state)
+{
+	(void)state;
+	disk_require("btrfs");
+	struct cluster *c = start_on_disk_of_mib(/*megabytes=*/200, "timeout=15s");
+	assert_script_succeeds(c, "for i in $(seq 60); do head -c 1M /dev/urandom >$m1/b$i; done\n"
+				  "cat $m1/b* | cksum >sum");
+	restart_with_copy_on_write(c);
+	assert_script_prints(c,
+			     "echo new >$m1/kept\n"
+			     "ctl1 doctor >said || :; grep -c 'is copy-on-write' said",
+			     "1\n");
 	disk_grow(c->nodes[N1].data, /*megabytes=*/500);
-	assert_script_prints(
-		c, SCRIPT_REMEDY "(remedy 'stop the node, run `'); assert_not_copy_on_write $d1",
-		"");
+	assert_script_succeeds(c, "eventually is_converted");
+	assert_int_equal(node_terminate(c, N1), 0);
 	node_start(c, N1);
-	assert_script_prints(c, "cat $m1/kept", "old\n");
+	assert_script_prints(c, "cat $m1/b* | cksum | cmp - sum; cat $m1/kept", "new\n");
 }
 
 /* The free pages of LMDB stay in the snapshot, so each of them needs a new block. */
@@ -210,7 +222,8 @@ int main(void)
 		STORY(a_full_mirror_starts),
 		STORY(a_member_without_inodes_starts_and_gets_its_socket_later),
 		STORY(on_btrfs_new_data_is_not_copy_on_write),
-		STORY(on_btrfs_old_data_stays_writable_and_doctor_converts_it),
+		STORY(on_btrfs_old_data_is_converted_and_stays_writable),
+		STORY(on_btrfs_old_data_is_converted_once_the_disk_has_space),
 		STORY(on_btrfs_a_store_stays_writable_next_to_its_snapshot),
 	};
 	script_use("tests/cluster/replication/file_systems.sh");
