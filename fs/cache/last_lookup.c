@@ -27,7 +27,11 @@ void last_lookup_note(const struct request *rq, const struct inode *n)
 {
 	struct calling_thread *c = calling_thread_claim(&rq->fs->callers, record_id(rq, n));
 	struct last_lookup *last = &c->last_lookup;
+	const uint64_t name_hash = n->dentry.name_hash;
 
+	if (last->at_ns == 0 || last->name_hash != name_hash)
+		last->previous = last->at_ns ? last->number : 0;
+	last->name_hash = name_hash;
 	last->number = n->number;
 	last->log_last = store_log_last(rq->fs->store);
 	last->at_ns = c->claimed_ns;
@@ -36,6 +40,16 @@ void last_lookup_note(const struct request *rq, const struct inode *n)
 bool last_lookup_matches(const struct request *rq, const struct inode *n)
 {
 	return find_last_lookup(rq, n) != NULL;
+}
+
+bool last_lookup_precedes(const struct request *rq, const struct inode *n, uint64_t name_hash)
+{
+	const struct calling_thread *c = calling_thread_find(&rq->fs->callers, record_id(rq, n));
+	const struct last_lookup *last = c ? &c->last_lookup : NULL;
+
+	return last && last->at_ns != 0 &&
+	       (last->number == n->number ||
+		(last->name_hash == name_hash && last->previous == n->number));
 }
 
 /* Returns whether the caller's LOOKUP of this file is so recent that its barrier covers `rq`. */

@@ -19,6 +19,9 @@ void last_lookup_note(const struct request *rq, const struct inode *n);
 bool last_lookup_counts(const struct request *rq);
 /* Returns whether `n` is the last file that the calling thread has looked up, at any time. */
 bool last_lookup_matches(const struct request *rq, const struct inode *n);
+/* Like last_lookup_matches, for a LOOKUP of the name with this hash. It ignores the LOOKUPs of that
+ * name just before, because the kernel repeats one that has found another inode than it had. */
+bool last_lookup_precedes(const struct request *rq, const struct inode *n, uint64_t name_hash);
 /* Works like last_lookup_counts, and forgets the LOOKUP, because each counts for one open only. */
 bool last_lookup_take(const struct request *rq);
 

@@ -60,6 +60,8 @@ struct last_lookup {
 	_Atomic int64_t at_ns;     /* The time of the reply, or 0 after an open. */
 	_Atomic uint64_t number;   /* The serial number of the file's inode. */
 	_Atomic uint64_t log_last; /* The result of store_log_last at the reply. */
+	_Atomic uint64_t name_hash;
+	_Atomic uint64_t previous; /* The last `number` for another name, or 0 after an open. */
 };
 
 /* The thread's last LOOKUP that got no answer from the cluster in time (fs/ops/lookup.c). */

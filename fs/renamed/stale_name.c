@@ -199,7 +199,7 @@ bool stale_name_may_be_source(const struct request *rq, const struct inode *n)
 	const int64_t limit_ns = REPEAT_NS + request_age_ns(rq);
 	/* A retry can't be refused again. Its source, if it has one, has ended the walk. */
 	return n->dentry.name_hash != name_hash &&
-	       (last_lookup_matches(rq, n) || entry_may_be_cached(rq, n)) &&
+	       (last_lookup_precedes(rq, n, name_hash) || entry_may_be_cached(rq, n)) &&
 	       !retry_is_walking(rq->fs, rq->pid, limit_ns) &&
 	       !retry_may_repeat_lookup(rq->fs, rq->pid, name_hash, limit_ns);
 }

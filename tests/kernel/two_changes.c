@@ -352,6 +352,48 @@ static bool play_cached_replacements(unsigned first, unsigned second, unsigned *
 	return plan.occasions > second;
 }
 
+static int remote_claim;
+
+static void claim_spare_file(void)
+{
+	const struct command rename = {.type = COMMAND_RENAME, .key2 = {file, strlen(file)}};
+
+	remote_claim = remote_submit(spare_file, rename);
+}
+
+static void touch(void)
+{
+	remote_chmod(file, 0640);
+}
+
+/* Two machines rename an open file over another, whose change makes the kernel repeat the LOOKUP of
+ * the target. Returns whether the rename has lasted until the second change. */
+static bool play_changed_target(unsigned first, unsigned second, unsigned *count)
+{
+	static const struct race race = {.changes = {touch, claim_spare_file}};
+	const unsigned number = ++*count;
+	const struct caller racer = {'a', FIRST_PID + number, OWNER, change_if_due, NULL};
+	struct fuse_attr attr;
+
+	trace_clear();
+	make_directories(number);
+	remote_save(file, "target");
+	remote_save(spare_file, "job");
+	task_sleep(100 * MS);
+	MUST(sys_stat(&holder, file, &attr));
+	MUST(sys_open(&holder, spare_file, O_RDONLY, &held));
+	plan = (struct plan){.race = &race, .at = {first, second}};
+	remote_claim = -ENOENT;
+	const int error = sys_rename(&racer, spare_file, file);
+	REQUIRE(error + remote_claim == -ENOENT, "the renames give %s and %s", result_name(error),
+		result_name(remote_claim));
+	MUST(sys_close(&holder, &held));
+	wire_drain();
+	cache_drop();
+	wire_drain();
+	return plan.occasions > second;
+}
+
 void two_changes_play(void *count)
 {
 	if (setup.serial)
@@ -364,6 +406,9 @@ void two_changes_play(void *count)
 				second++;
 	for (unsigned first = 0; play_cached_replacements(first, first, count); first++)
 		for (unsigned second = first + 1; play_cached_replacements(first, second, count);)
+			second++;
+	for (unsigned first = 0; play_changed_target(first, first, count); first++)
+		for (unsigned second = first + 1; play_changed_target(first, second, count);)
 			second++;
 	for (unsigned occasion = 0; play_blocked_expiry(occasion, count);)
 		occasion++;
