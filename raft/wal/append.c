@@ -212,6 +212,7 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	}
 	wal_file_close(w->fd);
 	w->fd = w->next_segment.fd;
+	w->segment_is_cow = false;
 	w->unwritten_bytes = s.bytes - MIN(w->next_segment.filled, s.bytes);
 	w->next_segment = (struct wal_next_segment){.fd = -1};
 	wal_push_segment(w, &s);
@@ -249,6 +250,18 @@ static int zero_ahead(struct wal *w, uint64_t frame_end)
 	return frame_end < to ? wal_file_zero(w->fd, frame_end, to) : 0;
 }
 
+/* Begins a new segment if the disk has space for it. */
+static int leave_cow_segment(struct wal *w)
+{
+	int rc = fill_next(w, w->segment_bytes, FILL_ALLOCATE_ONLY);
+
+	if (rc == 0)
+		rc = wal_begin_segment(w, 0);
+	if (rc != 0)
+		wal_drop_next(w);
+	return rc == -ENOSPC ? 0 : rc;
+}
+
 /* Writes and syncs one frame, in a new segment if necessary, and indexes its records. */
 static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 {
@@ -260,7 +273,9 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 		w->frames_until_zeros = SMALL_FRAMES_UNTIL_ZEROS;
 	else if (w->frames_until_zeros > 0)
 		w->frames_until_zeros--;
-	if (w->offset + extent > wal_current(w)->bytes)
+	if (w->segment_is_cow)
+		rc = leave_cow_segment(w);
+	if (rc == 0 && w->offset + extent > wal_current(w)->bytes)
 		rc = wal_begin_segment(w, extent);
 	if (rc == 0)
 		rc = zero_ahead(w, w->offset + extent);

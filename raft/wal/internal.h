@@ -66,6 +66,9 @@ struct wal {
 	uint32_t frames_until_zeros;
 	/* This many bytes at the end of the last segment were allocated without writing zeros. */
 	uint64_t unwritten_bytes;
+	/* True if the last segment is copy-on-write, and so takes no votes on a full disk. A quiet
+	 * node would use it for months, so the log leaves it as soon as another one fits. */
+	bool segment_is_cow;
 
 	struct raft_hard_state hard;
 	uint64_t epoch;

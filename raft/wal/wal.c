@@ -103,6 +103,7 @@ static int advance_epoch(struct wal *w, uint32_t random, struct error *why)
 		wal_index_reset(&w->index, 1);
 		rc = wal_begin_segment(w, 0);
 	} else {
+		w->segment_is_cow = wal_disk_can_end_cow(&w->disk, w->fd);
 		writer_clear(&w->scratch);
 		wal_record_epoch(&w->scratch, epoch);
 		rc = wal_append(w, w->scratch.data, w->scratch.size, &done);
@@ -126,17 +127,6 @@ static int sync_existing_log(struct wal *w, struct error *why)
 		rc = wal_drop_obsolete(w);
 	if (rc != 0)
 		return error_fail(why, rc, "%s: syncing the log: %s", w->disk.path, strerror(-rc));
-	return 0;
-}
-
-/* Leaves a copy-on-write segment, which takes no votes on a full disk. A quiet node would use it
- * for months. Without space for a new one, the log continues in it. */
-static int leave_cow_segment(struct wal *w, struct error *why)
-{
-	const int rc = wal_disk_can_end_cow(&w->disk, w->fd) ? wal_begin_segment(w, 0) : 0;
-
-	if (rc != 0 && rc != -ENOSPC)
-		return error_fail(why, rc, "%s: writing the log: %s", w->disk.path, strerror(-rc));
 	return 0;
 }
 
@@ -173,8 +163,6 @@ int wal_open(const struct wal_config *config, struct wal **out, struct error *wh
 		rc = sync_existing_log(w, why);
 	if (rc == 0)
 		rc = advance_epoch(w, config->boot_random, why);
-	if (rc == 0)
-		rc = leave_cow_segment(w, why);
 	if (rc != 0) {
 		wal_close(w);
 		return rc;

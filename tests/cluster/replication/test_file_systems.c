@@ -198,6 +198,21 @@ static void on_btrfs_old_data_is_converted_once_the_disk_has_space(void **state)
 	assert_script_prints(c, "cat $m1/b* | cksum | cmp - sum; cat $m1/kept", "new\n");
 }
 
+static void on_btrfs_an_old_log_is_converted_after_a_start_on_a_full_disk(void **state)
+{
+	(void)state;
+	disk_require("btrfs");
+	struct cluster *c = start_on_disk_of_mib(/*megabytes=*/200, "timeout=15s");
+	assert_int_equal(node_terminate(c, N1), 0);
+	/* The spare bytes suffice for a start, but not for a segment. */
+	assert_script_succeeds(c, "make_data_copy_on_write; fallocate -l 3M $d1/spare");
+	disk_fill(c->nodes[N1].data);
+	assert_script_succeeds(c, "rm $d1/spare; sync -f $d1");
+	node_start(c, N1);
+	assert_script_succeeds(c, "rm $d1/ballast; sync -f $d1\n"
+				  "eventually ctl1 put kept new 2>said; eventually is_converted");
+}
+
 /* The free pages of LMDB stay in the snapshot, so each of them needs a new block. */
 static void on_btrfs_a_store_stays_writable_next_to_its_snapshot(void **state)
 {
@@ -224,6 +239,7 @@ int main(void)
 		STORY(on_btrfs_new_data_is_not_copy_on_write),
 		STORY(on_btrfs_old_data_is_converted_and_stays_writable),
 		STORY(on_btrfs_old_data_is_converted_once_the_disk_has_space),
+		STORY(on_btrfs_an_old_log_is_converted_after_a_start_on_a_full_disk),
 		STORY(on_btrfs_a_store_stays_writable_next_to_its_snapshot),
 	};
 	script_use("tests/cluster/replication/file_systems.sh");
