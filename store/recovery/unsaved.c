@@ -204,7 +204,7 @@ static bool is_in_cut(const struct unsaved *u, const struct cut *c)
 	const struct span key = span_of_string(u->key);
 
 	if (c->until == 0)
-		return tree_has(c->start, key);
+		return cut_names_path_of(c, key);
 	if (!u->version)
 		return span_equal(c->start, key);
 	return span_compare(c->start, key) <= 0 && span_compare(key, c->end) < 0;

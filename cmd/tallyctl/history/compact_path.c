@@ -91,8 +91,9 @@ static void warn_of_machine(json_t *names, const char *kind, const char *name, c
 		ctl_message("warning: the %s %s %s", kind, name, why);
 }
 
-/* Warns of the members and mirrors that keep the versions for now. Returns their names. */
-static json_t *warn_of_machines(struct ctl *ctl, struct span path)
+/* Warns of the members and mirrors that keep the versions for now. Returns their names. Without
+ * `cuts`, no other member learns of the erasure. */
+static json_t *warn_of_machines(struct ctl *ctl, struct span path, struct span cuts)
 {
 	json_t *names = json_array();
 	struct overview v;
@@ -101,11 +102,11 @@ static json_t *warn_of_machines(struct ctl *ctl, struct span path)
 	for (unsigned i = 0; knows_members && i < v.count; i++)
 		if (!overview_is_up(&v.members[i]))
 			warn_of_machine(names, "member", v.members[i].who.name, LAGGARD_IS_OFF);
-	for (unsigned i = 0; knows_members && i < v.count; i++)
+	for (unsigned i = 0; knows_members && cuts.size == 0 && i < v.count; i++)
 		if (v.members[i].report.health_code == HEALTH_UNSAVED &&
 		    &v.members[i] != overview_self(&v))
-			ctl_message("note: the member %s has unsaved files, and may keep those of "
-				    "new files: check `tallyctl unsaved` there afterwards",
+			ctl_message("note: the member %s has unsaved files, and may keep one of "
+				    "this path: check `tallyctl unsaved` there afterwards",
 				    v.members[i].who.name);
 	followers_find_laggards(ctl, path,
 				&(struct laggards){warn_of_machine, names, knows_members});
@@ -136,7 +137,7 @@ static json_t *print_limits(struct ctl *ctl, const struct response *plan,
 		ctl_message("note: other members and mirrors keep the old options in "
 			    "/etc/tallyfs/copies until you run `tallyctl adopt PATH` there");
 	warn_of_remaining_names(plan);
-	return warn_of_machines(ctl, r->key);
+	return warn_of_machines(ctl, r->key, plan->text);
 }
 
 /* Shows the plan, asks, and commits it. `r` is the request that gave the plan. */

@@ -211,12 +211,26 @@ static void report_names(struct catalog *c, struct span list,
 			fn(ctx, &(struct cut_name){(*n)->key, (*n)->versions, (*n)->remains});
 }
 
-/* Even if no version is left to cut, the files may still have the bytes of deleted ones. */
-static void encode_empty_cut(struct span path, struct writer *list)
+/* Encodes the empty cut that names the path (cut.h). It also starts the erasure if no version is
+ * left to cut, because the files may still have the bytes of deleted ones. */
+static void encode_naming_cut(struct span path, struct writer *list)
 {
-	char end[MVCC_KEY_MAX + 1];
-	span_copy_string(end, path);
-	cut_encode(list, &(struct cut){path, {end, path.size + 1}, .reason = CUT_ERASE});
+	char start[MVCC_KEY_MAX + 1] = "";
+	memcpy(start + 1, path.data, path.size);
+	cut_encode(list, &(struct cut){{start, path.size + 1}, {"\1", 1}, .reason = CUT_ERASE});
+}
+
+bool cut_names_path_of(const struct cut *c, struct span key)
+{
+	const char *start = c->start.data;
+	const struct span path = {start + 1, c->start.size - 1};
+	char text[MVCC_KEY_MAX];
+	if (start[0] != '\0' || path.size == 0)
+		return false;
+	for (size_t form = 0; form < sizeof copy_names / sizeof *copy_names; form++)
+		if (span_equal(original_of(key, form, text), path))
+			return true;
+	return is_in_path(path, key);
 }
 
 /* The part of the catalog that is linked to the path by shared inodes and editors' copies. It keeps
@@ -317,20 +331,20 @@ static int choose_cuts(struct mvcc *m, enum source source, const struct cut_targ
 	const struct span path = target->path;
 	ASSERT(path.size > 0 && path.size <= MVCC_KEY_MAX);
 	struct catalog c = {.m = m, .horizon = target->revision};
-	struct writer list = {0}, messages = {0};
+	struct writer list = {0}, cuts = {0}, messages = {0};
 	int error = source == FROM_EXCERPT ? excerpt_read(&c, target) : catalog_read(&c);
 	if (!error)
 		error = add_renamed_names(&c, target->renamed);
-	mvcc_cuts_below(m, path, &list);
-	if (!error && !find_own_names(&c, path) && list.size == 0)
+	mvcc_cuts_below(m, path, &cuts);
+	if (!error && !find_own_names(&c, path) && cuts.size == 0)
 		error = -ENOENT;
-	writer_clear(&list);
+	writer_clear(&cuts);
 	if (!error) {
 		cut_files(&c, path, &messages);
-		error = encode_cuts(&c, &list);
+		error = encode_cuts(&c, &cuts);
 	}
-	if (!error && list.size == 0)
-		encode_empty_cut(path, &list);
+	encode_naming_cut(path, &list);
+	writer_raw(&list, cuts.data, cuts.size);
 	if (!error && (messages.size > 0 || mvcc_compact_revision(m) > 0))
 		messages_unite(span_of_writer(&messages), (struct span){0}, 0, &list);
 	if (!error && !(error = mvcc_cut_check(m, span_of_writer(&list))))
@@ -338,6 +352,7 @@ static int choose_cuts(struct mvcc *m, enum source source, const struct cut_targ
 	if (!error && fn)
 		report_names(&c, span_of_writer(&list), fn, ctx);
 	writer_free(&list);
+	writer_free(&cuts);
 	writer_free(&messages);
 	catalog_free(&c);
 	return error;

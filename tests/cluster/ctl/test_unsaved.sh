@@ -106,6 +106,21 @@ an_erasure_deletes_the_entries_of_its_path() {
 	expect_output other entry 8
 }
 
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+an_erasure_elsewhere_deletes_the_entries_of_files_without_old_versions() {
+	mkdir $m1/tree
+	for name in tree/a tree/changed tree/changed env env env~ tree2; do
+		echo $name >>$m1/$name
+	done
+	for name in tree/a env~ tree2; do lose_lock $m1/$name; done
+	lose_directory tree/dir
+	eventually has_entries 4
+	ctl2 compact now tree >/dev/null 2>&1
+	ctl2 compact now env >/dev/null 2>&1
+	eventually has_entries 1
+	expect_output tree2 entry 8
+}
+
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0,max_file=1M
 refused_and_deleted_saves_leave_no_entry() {
 	expect_failure 1 'too large' dd if=/dev/zero of=$m1/large bs=600k count=2
