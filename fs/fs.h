@@ -89,7 +89,8 @@ void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, 
 /* Writes the report on dropped saves for REQUEST_STATUS. @status omits it, because it contains the
  * paths of all users. Any thread may call this until fs_free, and it never waits. */
 void fs_losses_text(struct fs *fs, struct writer *out);
-/* Writes the lines about lost locks for REQUEST_STATUS, under the rules of fs_losses_text. */
+/* Writes the lines about lost locks for REQUEST_STATUS. Any thread may call this until fs_free.
+ * While jobs of an earlier mount are fenced, it may wait some seconds for /proc. */
 void fs_lost_locks_text(struct fs *fs, struct writer *out);
 /* Serves requests until the file system is unmounted or a signal in `ends` arrives. `ends` must
  * include SIGTERM, and the calling thread must have these signals blocked. */

@@ -29,6 +29,7 @@ struct job_record {
 	struct job job;          /* This is zero in an unused record. */
 	uint64_t device, st_ino; /* The locked file, as its descriptors show it. */
 	uint64_t ino;            /* Its inode number in the store. */
+	uint64_t uid;            /* The user who has opened it. */
 };
 
 struct former_job {
@@ -243,7 +244,8 @@ void former_jobs_load(struct fs *fs, bool is_same_mount)
 void former_jobs_record(struct fs *fs, const struct handle *h, struct job job)
 {
 	struct former_jobs *t = fs->locks->former;
-	const struct job_record r = {job, fs->device, h->inode->file.st.st_ino, h->inode->ino};
+	const struct job_record r = {job, fs->device, h->inode->file.st.st_ino, h->inode->ino,
+				     h->uid};
 
 	/* The low half of an id is an index (node_ids.h). */
 	write_record(fs, 2 * (uint64_t)(uint32_t)h->id + 1, &r);
@@ -254,6 +256,28 @@ void former_jobs_record(struct fs *fs, const struct handle *h, struct job job)
 		if (j->record.job.holder == job.holder && j->record.ino == r.ino)
 			drop(fs, j);
 	pthread_mutex_unlock(&t->lock);
+}
+
+size_t former_jobs_list(struct fs *fs, struct lost_fence *out, size_t max)
+{
+	struct former_jobs *t = fs->locks->former;
+	size_t count = 0;
+
+	if (t->count > 0)
+		drop_closed(fs);
+	pthread_mutex_lock(&t->lock);
+	for (const struct former_job *j = t->all; j < t->all + t->loaded; j++) {
+		const struct job_record *r = &j->record;
+		if (!r->job.holder)
+			continue;
+		if (count < max)
+			out[count] = (struct lost_fence){.lock = {.ino = r->ino,
+								  .pid = (uint32_t)r->job.holder,
+								  .uid = (uint32_t)r->uid}};
+		count++;
+	}
+	pthread_mutex_unlock(&t->lock);
+	return count;
 }
 
 /* Returns whether `thread` belongs to any of the jobs. */

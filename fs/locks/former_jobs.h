@@ -10,6 +10,7 @@
 
 #include "fs/fuse/handle.h"
 #include "fs/fuse/job.h"
+#include "fs/locks/fence.h"
 
 struct former_jobs *former_jobs_new(void);
 void former_jobs_free(struct former_jobs *t);
@@ -19,6 +20,8 @@ void former_jobs_free(struct former_jobs *t);
 void former_jobs_load(struct fs *fs, bool is_same_mount);
 /* Records the job that has an exclusive lock through `h`, or with zeros that there is none. */
 void former_jobs_record(struct fs *fs, const struct handle *h, struct job job);
+/* Works like fence_list_lost, for the jobs of earlier mounts. */
+size_t former_jobs_list(struct fs *fs, struct lost_fence *out, size_t max);
 /* Returns whether `thread` belongs to a job that is still fenced. */
 bool former_jobs_include(struct fs *fs, struct job_cache *callers, pid_t thread);
 

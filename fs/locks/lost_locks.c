@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "fs/fuse/caller.h"
 #include "fs/locks/fence.h"
+#include "fs/locks/former_jobs.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -72,7 +73,9 @@ void fs_lost_locks_text(struct fs *fs, struct writer *out)
 	struct lost_fence lost[LOCKS_SHOWN];
 	struct writer text = {0};
 	size_t count = fence_list_lost(fs, lost, LOCKS_SHOWN);
+	const size_t listed = MIN(count, LOCKS_SHOWN);
 
+	count += former_jobs_list(fs, lost + listed, LOCKS_SHOWN - listed);
 	/* Omit a count of 0 if this node has locks but no quorum, as it may have lost them. */
 	if (count || !fence_any(fs) || !store_cut_off(fs->store))
 		writer_line(out, "lost_locks: %zu", count);

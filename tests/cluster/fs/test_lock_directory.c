@@ -7,6 +7,7 @@
  *
  * The node that holds the lock is the "victim" (victim.h). Each directory has the file "lock", and
  * its neighbour "f", which holds "old". */
+#include "tests/lib/script.h"
 #include "tests/lib/victim.h"
 
 #include <errno.h>
@@ -745,7 +746,14 @@ static void a_job_stays_fenced_on_the_mounts_that_replace_its_own(void **state)
 	assert_each_change_gives_eio("e");
 	victim_restart("");
 	assert_int_equal(file_write(victim_path("e/f"), "late"), -EIO);
+	assert_script_prints(victim.cluster,
+			     formatted("ctl1 doctor | grep -c 'process %d of user 0 has lost "
+				       "its lock on .*/d/lock'",
+				       getpid()),
+			     "1\n");
 	close(lock);
+	assert_script_prints(victim.cluster, "ctl1 doctor | grep -c 'no process .* lost a lock'",
+			     "1\n");
 	assert_int_equal(file_write(victim_path("e/f"), "unlocked"), 0);
 }
 
