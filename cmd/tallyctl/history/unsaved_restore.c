@@ -105,7 +105,10 @@ static int find_obstacle(struct ctl *ctl, const struct unsaved *u, const struct 
 		*obstacle = "it has hard links";
 	else if (u->local_writer != 0 && u->local_writer != geteuid() &&
 		 !user_may(ctl, u->local_writer, old ? u->key : parent, rights))
-		*obstacle = "the user who wrote it may not write there now";
+		*obstacle = getpwuid(u->local_writer)
+				    ? "the user who wrote it may not write there now"
+				    : "the user who wrote it has no account here, and may not "
+				      "write there without its groups";
 	return CTL_DONE;
 }
 
