@@ -103,6 +103,7 @@ static int ctl_lock(struct ctl *ctl)
 	const int error = thread_start(&guard, "guard", guard_main, NULL);
 	if (error)
 		return ctl_refuse("cannot start a thread: %s", strerror(-error));
+	pthread_detach(guard);
 	status = is_confirmed() ? supervise(ctl->options->child, is_confirmed) : SUPERVISE_KILLED;
 	if (status == SUPERVISE_KILLED) {
 		ctl_message("could not confirm the lock on %s, so the command was killed", path);
