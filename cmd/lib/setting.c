@@ -7,6 +7,8 @@
 
 #define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define NO_BREAK_SPACE "\xc2\xa0"
+#define GUILLEMET "\xc2\xab"
+#define PUNCTUATION "\xe2\x80"
 
 static bool matches(const char *text, const char *pattern)
 {
@@ -88,6 +90,23 @@ static bool looks_like_comment(const char *pattern)
 	       !matches(pattern, "@(.#*|[*]+(#)?([*])|*([!#])[[]*([!]])#*)");
 }
 
+/* A shell pattern needs no backslash before a dot, so .*\.key is not meant for hidden files. */
+static bool looks_like_regex(const char *pattern)
+{
+	return matches(pattern, "@(^*|*[!\\\\][$\\\\])") || matches(pattern, "*.[*+]\\\\.*") ||
+	       matches(pattern, "*@(\\\\[dw][*+]|[!\\\\]]+)*");
+}
+
+/* Returns the last byte of a character from U+2000 to U+203F at either end of the pattern, or 0. */
+static uint8_t punctuation_at_end(const char *pattern)
+{
+	const size_t size = strlen(pattern);
+	const char *at =
+		size < 3 || strncmp(pattern, PUNCTUATION, 2) == 0 ? pattern : pattern + size - 3;
+
+	return strncmp(at, PUNCTUATION, 2) == 0 ? (uint8_t)at[2] : 0;
+}
+
 /* A pattern that matches nothing would publish the file that it was meant to keep local. */
 const char *setting_check_pattern(const char *pattern)
 {
@@ -96,10 +115,14 @@ const char *setting_check_pattern(const char *pattern)
 	if (strchr(pattern, '/'))
 		return "a pattern matches names at any depth, not paths: write a name without a "
 		       "slash";
-	if (strstr(pattern, NO_BREAK_SPACE) || strstr(pattern, BYTE_ORDER_MARK))
-		return "it has an invisible character, as from a web page: type it again";
-	/* Word processors make quotes in the range U+2018 to U+201F. */
-	if (matches(pattern, "@([\"'`]*|*[\"'`])") || strncmp(pattern, "\xe2\x80", 2) == 0)
+	/* Word processors make quotes from U+2018 to U+201F. Many of the others are blanks. */
+	const uint8_t mark = punctuation_at_end(pattern);
+	const bool is_quote = mark >= 0x98 && mark <= 0x9f;
+	if (strstr(pattern, NO_BREAK_SPACE) || strstr(pattern, BYTE_ORDER_MARK) ||
+	    (mark && !is_quote))
+		return "it has an invisible or unusual character, as from a web page: type it "
+		       "again";
+	if (matches(pattern, "@([\"'`]*|*[\"'`])") || is_quote || strstr(pattern, GUILLEMET))
 		return "the quotes would be part of the name: leave them out";
 	if (matches(pattern, "?(*[!\\\\]){*}*"))
 		return "braces are not expanded: give each pattern separately, or write \\{ for a "
@@ -112,7 +135,7 @@ const char *setting_check_pattern(const char *pattern)
 	if (looks_like_comment(pattern))
 		return "this looks like a comment: put a blank before the #, or write \\# to match "
 		       "it";
-	if (matches(pattern, "@(^*|*[!\\\\][$\\\\])"))
+	if (looks_like_regex(pattern))
 		return "this looks like a regular expression: write a pattern such as *.key";
 	return NULL;
 }
