@@ -99,6 +99,18 @@ undo_rollback_and_publish_skip_an_entry() {
 	done
 }
 
+# TEST: cluster_up 1 timeout=30s
+undo_does_not_report_the_directory_of_an_entry_as_deleted() {
+	mkdir -p $m1/d/web
+	echo x >$m1/d/web/plain
+	exec 3>$m1/d/web/a@lease@3600
+	echo x >&3
+	mv $m1/d $m1/new
+	ctl1 undo new --yes >said 2>&1
+	sed -n "s|$m1/||; s/^deleted //p" said | output_is new/web/plain
+	ls $m1/new/web | output_is a
+}
+
 # TEST: cluster_up 1 allow_other,timeout=30s
 a_user_gets_a_share_of_the_entries() {
 	shared_directory
