@@ -138,12 +138,19 @@ int service_conf_check(const char *directory, struct error *why)
 	int result = 0;
 
 	snprintf(c.dir, sizeof(c.dir), "%s", directory);
-	/* A file without DATA= and without a key may be another program's. */
-	for (int error; !result && read_next(dir, &c, &error);)
-		if (c.problem[0] &&
-		    (!error || access(service_conf_path(&c, "key", path), F_OK) == 0))
+	for (int error; !result && read_next(dir, &c, &error);) {
+		const bool has_key = access(service_conf_path(&c, "key", path), F_OK) == 0;
+		/* The node would restart with another key, and without its other options. */
+		if (!error && !c.problem[0] && has_key && !option_list_has(c.options, "secret"))
+			snprintf(c.problem, sizeof(c.problem),
+				 "OPTIONS= lacks secret=, although the node has a key file: keep "
+				 "all "
+				 "options on one OPTIONS= line, because only the last one counts");
+		/* A file without DATA= and without a key may be another program's. */
+		if (c.problem[0] && (!error || has_key))
 			result = error_at_path(why, -EINVAL, service_conf_path(&c, "conf", path),
 					       c.problem);
+	}
 	if (dir)
 		closedir(dir);
 	return result;

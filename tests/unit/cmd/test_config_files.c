@@ -110,6 +110,8 @@ static void ordinary_forms_mean_the_same_before_and_after_a_rewrite(void **state
 static void a_line_that_systemd_would_misread_is_named(void **state)
 {
 	static const char *const forms[][2] = {
+		{"DATA=/d\nOPTIONS=secret=/k\nOPTIONS=inotify\n", "lacks secret="},
+		{"DATA=/d\nOPTION=secret=/k\n", "lacks secret="},
 		{"DATA=/d\nexport OPTIONS=ro\n", "line 2: systemd would ignore it"},
 		{"DATA=/d\noptions=ro\n", "line 2: systemd would ignore this name"},
 		{"\xef\xbb\xbf"
