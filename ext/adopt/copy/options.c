@@ -337,6 +337,7 @@ bool copy_options_read(const char *id, struct copy_options *out)
 	snprintf(out->id, sizeof(out->id), "%s", id);
 	const int error = read_settings(copy_options_file(id, file), &out->text);
 	if (error) {
+		writer_free(&out->text); /* Callers free nothing for a missing file. */
 		copy_options_fail(out, "%s", strerror(-error));
 	} else {
 		const char *text = (char *)out->text.data;
