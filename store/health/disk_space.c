@@ -295,14 +295,26 @@ bool disk_fits_segment(const struct statvfs *st, enum disk_user user)
 	       (st->f_files == 0 || st->f_favail > 0);
 }
 
+static bool is_on_btrfs(const char *data)
+{
+	struct statfs st;
+	return statfs(data, &st) == 0 && st.f_type == BTRFS_SUPER_MAGIC;
+}
+
 /* Returns DISK_AS_ROOT if this process can use the blocks that are free, but not "available". ext4
  * reserves those for root. On btrfs they are set aside for metadata, and no file can have them. */
 static enum disk_user disk_user_of(const char *data)
 {
-	struct statfs st;
-	if (geteuid() == 0 && statfs(data, &st) == 0 && st.f_type != BTRFS_SUPER_MAGIC)
-		return DISK_AS_ROOT;
-	return DISK_AS_USER;
+	return geteuid() == 0 && !is_on_btrfs(data) ? DISK_AS_ROOT : DISK_AS_USER;
+}
+
+/* Returns the free space that the node may plan with. A burst of writes takes nearly all of that
+ * for the log. On btrfs, a segment's worth must stay free, or even writes to allocated space stall
+ * for many seconds (tests/assumptions/btrfs-full-commits-per-page.sh). */
+static uint64_t disk_usable_bytes(const char *data, const struct statvfs *st)
+{
+	const uint64_t segment = disk_segment_bytes(st->f_blocks * st->f_frsize);
+	return sub_or_zero(st->f_bavail * st->f_frsize, is_on_btrfs(data) ? segment : 0);
 }
 
 /* Measures the disk, and the store's and the log's use of it. Returns false if statvfs fails. */
@@ -319,7 +331,7 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 	*out = (struct disk_measurement){
 		/* Under ulimit -v, LMDB's map can be the smaller limit. */
 		.size = MIN(st.f_blocks * st.f_frsize, stats->map_bytes),
-		.free = MIN(st.f_bavail * st.f_frsize,
+		.free = MIN(disk_usable_bytes(m->config->data, &st),
 			    sub_or_zero(stats->map_bytes, stats->db_bytes)),
 		.reusable = bytes > stats->used_bytes ? bytes - stats->used_bytes : 0,
 		.buffered = stats->buffered_bytes,
