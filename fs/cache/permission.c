@@ -253,6 +253,15 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 	return error == -ENOENT ? 0 : error; /* ENOENT: the kernel's own check suffices. */
 }
 
+int permission_check_deleted(const struct request *rq, struct inode *n)
+{
+	struct rev stored;
+
+	if (mvcc_locate_inode(rq->fs->mvcc, n->ino, &stored) != -ENOENT)
+		return -ESTALE;
+	return permission_check_version(rq, n, R_OK);
+}
+
 int permission_check_setattr(const struct request *rq, struct inode *n, const struct attr_change *a)
 {
 	struct record r = {0};

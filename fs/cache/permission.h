@@ -57,6 +57,10 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
  * another machine has changed and then deleted the file, or if it would run with stale set-ID
  * bits. */
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want);
+/* Checks the right to read a deleted file by the permissions of the version `n`. Use it only if
+ * this call's LOOKUP has found that version after a read barrier. Returns -ESTALE if the file still
+ * exists. */
+int permission_check_deleted(const struct request *rq, struct inode *n);
 /* Checks whether the caller may set these attributes of a file. Returns -EPERM, or an error of
  * permission_check_file. */
 int permission_check_setattr(const struct request *rq, struct inode *n,

@@ -172,8 +172,13 @@ static void open_answer(struct request *rq, int error)
 /* Checks the open's permissions. An ESTALE is recorded, so that the retry is recognised. */
 static int check_access(const struct request *rq)
 {
-	int error = permission_check_file(rq, rq->inode, access_for_flags(rq->open.file.flags));
+	const unsigned want = access_for_flags(rq->open.file.flags);
+	int error = permission_check_file(rq, rq->inode, want);
 
+	/* The kernel would not retry again. The open counts as made at the retry's LOOKUP. */
+	if (error == -ESTALE && want == R_OK && !fs_caches_names(&rq->fs->config) &&
+	    rq->open.maybe_by_path && stale_name_is_found_by_retry(rq))
+		error = permission_check_deleted(rq, rq->inode);
 	if (error == -ESTALE)
 		return retry_refuse(rq->fs, rq->pid, (struct refusal){.file = rq->inode->number});
 	return error;

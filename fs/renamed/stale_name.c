@@ -132,6 +132,12 @@ static bool stale_name_follows_refusal(const struct request *rq, const struct in
 	       n->dentry.looked_up_ns > refused_ns;
 }
 
+bool stale_name_is_found_by_retry(const struct request *rq)
+{
+	return refused_file(rq, NULL) && stale_name_follows_refusal(rq, rq->inode) &&
+	       retry_may_have_found(rq->fs, rq->pid, rq->inode->id);
+}
+
 int stale_name_refuse_deleted(const struct request *rq, const struct inode *n)
 {
 	return stale_name_follows_refusal(rq, n)

@@ -40,6 +40,9 @@ int stale_name_check_shrunk(const struct request *rq, bool by_path);
  * This applies to every kind of mount. */
 bool stale_name_may_be_source(const struct request *rq, const struct inode *n);
 
+/* Returns whether the call has got ESTALE for a file, and its retry has looked rq->inode up. */
+bool stale_name_is_found_by_retry(const struct request *rq);
+
 /* Returns the error for a link(2) whose file `n` has lost its last name during the call. That is
  * -ESTALE, or -ENOENT as on a local disk if the kernel may have repeated the call already. */
 int stale_name_refuse_deleted(const struct request *rq, const struct inode *n);
