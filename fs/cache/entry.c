@@ -170,6 +170,8 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 {
 	if (rq->name)
 		inode_note_name(n, rq->inode, rq->name);
+	if (rq->name && name_seconds > 0 && n->kind == INODE_FILE && n->dentry.named_ns)
+		rq->inode->dir.file_renewed_ns = clock_mono_ns();
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 	n->dentry.looked_up_by = rq->pid;
 	if (rq->pid != rq->fs->replay_tid) { /* Only lookups by real programs count. */

@@ -113,6 +113,8 @@ struct inode_dir {
 	/* The monotonic time when a LOOKUP last let the kernel cache a dentry that it may have had
 	 * already, or 0. */
 	_Atomic int64_t renewed_ns;
+	/* The time of the last reply that may have renewed a file's dentry in it, or 0. */
+	_Atomic int64_t file_renewed_ns;
 	/* Caches the state of the tree at which stale_dir.c last found no stale name at or above
 	 * this directory, to avoid repeating the check. */
 	_Atomic uint64_t placed;

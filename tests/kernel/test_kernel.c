@@ -44,6 +44,20 @@ static void a_slow_rename_avoids_a_directory_that_has_moved(void **state)
 	assert_true(orders_play(/*seed=*/450, &(struct totals){0}));
 }
 
+/* In one order of this seed, a user's file is changed and replaced during a repeated open. */
+static void a_repeated_open_reads_the_version_that_it_has_found(void **state)
+{
+	(void)state;
+	assert_true(orders_play(/*seed=*/697, &(struct totals){0}));
+}
+
+/* In one order of this seed, the expiry of a file's name overtakes the reply that renews it. */
+static void a_late_reply_does_not_renew_an_outdated_name(void **state)
+{
+	(void)state;
+	assert_true(orders_play(/*seed=*/926, &(struct totals){0}));
+}
+
 /* The checksum covers a seed's whole trace. It must be equal for two runs of one seed, and differ
  * from the seed before. */
 static void a_seed_repeats_its_orders_exactly(void **state)
@@ -98,6 +112,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_order_violates_a_rule),
 		cmocka_unit_test(a_slow_rename_avoids_a_directory_that_has_moved),
+		cmocka_unit_test(a_repeated_open_reads_the_version_that_it_has_found),
+		cmocka_unit_test(a_late_reply_does_not_renew_an_outdated_name),
 		cmocka_unit_test(a_seed_repeats_its_orders_exactly),
 		cmocka_unit_test(an_open_survives_two_changes),
 		cmocka_unit_test(a_link_survives_two_changes),
