@@ -126,7 +126,11 @@ static int read_back(struct check *k, uint64_t key, const char *name)
 			    .key = key,
 			    .called = clock_mono_ns()};
 	int count = mixed_read(k->dir_fd, name, k->ids);
+	struct stat st;
 
+	/* A kept mount refuses to read an empty file whose save it has dropped. */
+	if (count == -EIO && fstatat(k->dir_fd, name, &st, 0) == 0 && st.st_size == 0)
+		count = 0;
 	if (count < 0 && count != -ENOENT) {
 		complain(k, &k->out->lost, strerror(-count), name);
 		return count;
