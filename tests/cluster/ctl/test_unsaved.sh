@@ -3,6 +3,7 @@
 # lease of its lock. $m1 is the mount of n1, $d1 its data directory, and ctl1 runs tallyctl on it.
 
 has_entries() { [ "$(ctl1 unsaved | wc -l)" = $1 ]; }
+has_no_lost_lock() { ctl1 doctor | grep -q 'no process on this node has lost a lock'; }
 entry() { ctl1 unsaved | cut -d' ' -f$1; }
 
 # lose_directory DIR [UID [NAMES]]: writes "text" to the new file DIR/new, while n2 removes DIR.
@@ -34,6 +35,8 @@ try:
     sys.exit("the close has succeeded")
 except OSError:
     pass' "$1" $ctl $d1
+	# The fence covers this shell until the daemon has handled the RELEASE after that close.
+	eventually has_no_lost_lock
 }
 
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
