@@ -54,8 +54,10 @@ static void read_last_change(struct reader *r, struct join_request *a)
 	last.at.term = reader_u64(r);
 	last.at.index = reader_u64(r);
 	last.time_ns = (int64_t)reader_u64(r);
-	last.is_partial = reader_u8(r) == 1;
-	if (!reader_text(r, data, sizeof(data)) || r->failed || last.cluster_id == 0)
+	const uint8_t is_partial = reader_u8(r);
+	last.is_partial = is_partial == 1;
+	if (!reader_text(r, data, sizeof(data)) || r->failed || last.cluster_id == 0 ||
+	    is_partial > 1)
 		return;
 	a->last = last;
 	snprintf(a->data, sizeof(a->data), "%s", data);

@@ -41,6 +41,18 @@ static void join_request_and_answer_can_grow(void **state)
 	assert_int_equal(answered.members.size, 0);
 }
 
+static void a_join_request_with_an_unknown_flag_has_no_last_change(void **state)
+{
+	struct writer w = {0};
+	struct join_request asked = {.incarnation = 7, .who = {"n2", "b:1"}, .last.cluster_id = 1};
+	(void)state;
+	join_request_encode(&asked, &w);
+	w.data[w.size - sizeof(uint32_t) - 1] = 2; /* is_partial, before the empty DATA. */
+	assert_int_equal(join_request_decode(span_of_writer(&w), &asked), 0);
+	assert_int_equal(asked.last.cluster_id, 0);
+	writer_free(&w);
+}
+
 static void request_and_reply_of_tallyctl_join_can_grow(void **state)
 {
 	struct writer request = {0}, reply = {0};
@@ -99,6 +111,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(join_request_and_answer_can_grow),
+		cmocka_unit_test(a_join_request_with_an_unknown_flag_has_no_last_change),
 		cmocka_unit_test(request_and_reply_of_tallyctl_join_can_grow),
 		cmocka_unit_test(history_query_can_grow),
 		cmocka_unit_test(mirror_request_can_grow),
