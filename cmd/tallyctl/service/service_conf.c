@@ -144,8 +144,7 @@ int service_conf_check(const char *directory, struct error *why)
 		if (!error && !c.problem[0] && has_key && !option_list_has(c.options, "secret"))
 			snprintf(c.problem, sizeof(c.problem),
 				 "OPTIONS= lacks secret=, although the node has a key file: keep "
-				 "all "
-				 "options on one OPTIONS= line, because only the last one counts");
+				 "all options on one line, because only the last OPTIONS= counts");
 		/* A file without DATA= and without a key may be another program's. */
 		if (c.problem[0] && (!error || has_key))
 			result = error_at_path(why, -EINVAL, service_conf_path(&c, "conf", path),
