@@ -359,9 +359,11 @@ static void a_users_openat_in_an_old_revision_needs_a_quorum(void **state)
 	assert_int_equal(bob_opens_at(dir, "f"), 0);
 	node_pause(c, 1);
 	int error = bob_opens_at(dir, "f");
+	int without_lookup = bob_opens_at(dir, ".");
 	node_resume(c, 1);
 	close(dir);
 	assert_int_equal(error, ETIMEDOUT);
+	assert_int_equal(without_lookup, ETIMEDOUT);
 }
 
 static unsigned long barriers_of(struct cluster *c, int node)
