@@ -404,12 +404,6 @@ void two_changes_play(void *count)
 		for (unsigned first = 0; play(race, first, first, count); first++)
 			for (unsigned second = first + 1; play(race, first, second, count);)
 				second++;
-	for (unsigned first = 0; play_cached_replacements(first, first, count); first++)
-		for (unsigned second = first + 1; play_cached_replacements(first, second, count);)
-			second++;
-	for (unsigned first = 0; play_changed_target(first, first, count); first++)
-		for (unsigned second = first + 1; play_changed_target(first, second, count);)
-			second++;
 	for (unsigned occasion = 0; play_blocked_expiry(occasion, count);)
 		occasion++;
 	for (unsigned occasion = 0; play_evicted_inode(occasion, count);)
@@ -419,6 +413,13 @@ void two_changes_play(void *count)
 	play_locked_page(++number);
 	for (int i = 0; i < 30; i++)
 		play_overtaken_append(++number);
+	*(unsigned *)count = number;
+	for (unsigned first = 0; play_cached_replacements(first, first, count); first++)
+		for (unsigned second = first + 1; play_cached_replacements(first, second, count);)
+			second++;
+	for (unsigned first = 0; play_changed_target(first, first, count); first++)
+		for (unsigned second = first + 1; play_changed_target(first, second, count);)
+			second++;
 }
 
 /* The old file keeps a name, so a link(2) that has found it can still succeed. */
