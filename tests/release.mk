@@ -1,7 +1,7 @@
 # Before each release:
 #   make check-platforms  builds and mounts on fresh Debian systems: PLATFORMS="trixie arm64"
 #   make check-kernels    boots Debian's kernels in qemu: KERNELS="5.10 boot"; takes T=WORD
-#   make check-deb        follows the manual with the package, on fresh systems
+#   make check-deb        follows the manual with the package, on fresh systems: SCRIPTS="pair year"
 #   make check-static     runs the cluster tests on the static programs; takes T=WORD
 #   make check-dist       tries the archive, the RPM and the image, on fresh systems
 #   make check-etcd       runs Patroni, two Python libraries and etcd's tests; compares with etcd
@@ -66,7 +66,7 @@ $(PREVIOUS_DEB): | deb
 
 check-deb: deb $(PREVIOUS_DEB)
 	@$(DEPS) systems
-	@tests/system/check-deb.sh $(BUILD)/tallyfs_*.deb $(PREVIOUS_DEB)
+	@tests/system/check-deb.sh $(BUILD)/tallyfs_*.deb $(PREVIOUS_DEB) $(SCRIPTS)
 
 check-recipes:
 	@$(DEPS) systems

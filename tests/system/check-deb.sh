@@ -1,10 +1,13 @@
 #!/bin/sh
-# check-deb.sh PACKAGE PREVIOUS: makes a fresh system of this machine's Debian release, and lets
-# the scripts below boot it and try the package. The script needs root.
+# check-deb.sh PACKAGE PREVIOUS [SCRIPT...]: makes a fresh system of this machine's Debian release,
+# and lets these scripts, or all below, boot it and try the package. The script needs root.
 # PREVIOUS is the last release's package. If that file is missing, the upgrade is not tested.
 # DEBIAN_CACHE  a directory that keeps the bootstrapped system for later runs; by default, none
 set -eu
 package=$1 previous=$2 here=$(dirname "$0")
+shift 2
+scripts=${*:-first_use node_file lost_machines examples kept_mount programs owners pair year upgrade
+	operations}
 hierarchy=$(findmnt -fn -t cgroup2 -o TARGET) ||
 	{ echo "systemd needs a mounted cgroup2 file system"; exit 1; }
 cgroup=$hierarchy$(sed -n 's/^0:://p' /proc/self/cgroup)/tallyfs-check-$$
@@ -33,13 +36,28 @@ for group in nginx vim needrestart "patroni python3-etcd postgresql" \
 	quietly chroot "$tree" sh -c "apt-get install -y --download-only ./tallyfs_*.deb $group"
 done
 mkdir "$work/machines"
-for script in first_use node_file lost_machines examples kept_mount programs owners pair year; do
-	python3 -B "$here/$script.py" "$work/machines" "$tree" "$cgroup"
+
+run_script() {
+	case $1 in
+	operations) set -- operations --tree "$tree" --cgroup "$cgroup" ;;
+	upgrade)
+		if [ ! -e "$previous" ]; then
+			echo "skipped: the upgrade, because the last release's package is missing"
+			return
+		fi
+		cp "$previous" "$tree/previous.deb" || return
+		set -- upgrade "$tree" "$cgroup"
+		;;
+	*) set -- "$1" "$tree" "$cgroup" ;;
+	esac
+	file=$here/$1.py
+	shift
+	python3 -B "$file" "$work/machines" "$@"
+}
+
+failed=
+for script in $scripts; do
+	echo "-- $script"
+	run_script "$script" || failed="$failed $script"
 done
-if [ -e "$previous" ]; then
-	cp "$previous" "$tree/previous.deb"
-	python3 -B "$here/upgrade.py" "$work/machines" "$tree" "$cgroup"
-else
-	echo "skipped: the upgrade, because the last release's package is missing"
-fi
-python3 -B "$here/operations.py" "$work/machines" --tree "$tree" --cgroup "$cgroup"
+[ -z "$failed" ] || { echo "failed:$failed"; exit 1; }

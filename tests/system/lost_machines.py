@@ -97,8 +97,8 @@ def one_join_replaces_a_machine():
 def join_without_yes_leaves_the_cluster_degraded():
     n.pop(2).power_off()
     boot(2)
-    out = n[2].run(token() + " --replace n2")
-    assert SHOP_TEST in out and "tallyctl join --yes" in out, out
+    status, out = n[2].attempt(token() + " --replace n2")
+    assert status == 1 and SHOP_TEST in out and "tallyctl join --yes" in out, out
     is_unfinished(n[2])
     n[2].run("tallyctl join --yes")
     serves(n[2], "blue")
