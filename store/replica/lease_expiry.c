@@ -12,6 +12,8 @@
 #include <stdlib.h>
 
 #define TICK_NS INT64_C(100000000)
+/* A tick that is this late shows that the leader was paused, and could take no renewals. */
+#define PAUSE_NS INT64_C(500000000)
 /* These limits on revokes per tick and in flight keep a mass expiry from delaying other writes. */
 #define AT_ONCE 64u
 #define REVOKES_IN_FLIGHT_MAX 256u
@@ -107,6 +109,8 @@ void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *st
 	/* The clock is read again. The caller's time can be from before an election or a grant, and
 	 * a lease timer that started from it would end too early. */
 	now_ns = clock_mono_ns();
+	if (status->role == RAFT_LEADER && now_ns - expiry->due_ns > PAUSE_NS)
+		leases_postpone(expiry->leases, now_ns, now_ns - expiry->due_ns);
 	expiry->due_ns = now_ns + TICK_NS;
 	uint32_t revokes_in_flight = atomic_load(&expiry->endings);
 	uint32_t room = revokes_in_flight < REVOKES_IN_FLIGHT_MAX

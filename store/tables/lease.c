@@ -14,6 +14,7 @@
 
 #include "base/alloc.h"
 #include "base/assertion.h"
+#include "base/clock.h"
 #include "base/hash_table.h"
 #include "store/command/command.h"
 #include "base/numbers.h"
@@ -23,6 +24,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define PREFIX "lease/"
 #define PREFIX_BYTES 6u
@@ -453,6 +455,17 @@ uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, enum lease
 	l->leads = leads;
 	pthread_mutex_unlock(&l->lock);
 	return count;
+}
+
+void leases_postpone(struct leases *l, int64_t now_ns, int64_t by_ns)
+{
+	pthread_mutex_lock(&l->lock);
+	for (uint32_t i = 0; i < l->table.count; i++) {
+		struct lease *one = l->table.items[i];
+		if (!one->expired && !one->expiring)
+			one->until_ns = MIN(one->until_ns + by_ns, now_ns + one->ttl_s * NS_PER_S);
+	}
+	pthread_mutex_unlock(&l->lock);
 }
 
 bool leases_prolong(struct leases *l, uint64_t id, int64_t now_ns)

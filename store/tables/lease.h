@@ -80,6 +80,8 @@ enum leases_role { LEASES_AS_FOLLOWER, LEASES_AS_LEADER };
  * to `due`, and returns their number. */
 uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, enum leases_role role,
 		     struct lease_due *due, uint32_t max);
+/* Adds `by_ns` to each running timer, up to its whole TTL. */
+void leases_postpone(struct leases *l, int64_t now_ns, int64_t by_ns);
 /* Restarts a lease's timer on the leader. Returns false if the lease does not exist, if it is
  * expired, or if leases_tick has reported it as due. */
 bool leases_prolong(struct leases *l, uint64_t id, int64_t now_ns);

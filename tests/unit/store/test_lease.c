@@ -8,7 +8,9 @@
  * last command. restart_store closes and reopens the store. */
 #include "tests/unit/fixtures/apply_store.h"
 
+#include "base/clock.h"
 #include "ext/etcd/keys/txn.h"
+#include "store/replica/lease_expiry.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/shorthand.h"
 
@@ -288,6 +290,41 @@ static void the_time_of_a_lease_counts_from_the_end_of_the_election(void **state
 	assert_int_equal(count_due_at_second(x, 115, TERM_2, LEASES_AS_LEADER, due), 1);
 }
 
+static void fail_on_submit(void *ctx, const struct command *c, struct store_op *op)
+{
+	(void)ctx;
+	(void)op;
+	fail_msg("lease %" PRIu64 " expires", c->lease.id);
+}
+
+/* The leader was paused 4 s after a renewal, for a minute. It could take no renewal meanwhile. */
+static void a_pause_of_the_leader_does_not_count_against_a_lease(void **state)
+{
+	struct leased *x = *state;
+	const int64_t paused_ns = clock_mono_ns() - SECONDS(60);
+	/* With an expiry in flight, the tick looks for no overdue publishes. */
+	struct lease_expiry expiry = {.leases = x->l,
+				      .submitter.submit = fail_on_submit,
+				      .due_ns = paused_ns,
+				      .endings = 1};
+	struct lease_due due;
+	uint32_t ttl_s;
+	int64_t left_ns;
+
+	grant(x, LEASE_A, /*ttl_s=*/10);
+	grant(x, LEASE_B, /*ttl_s=*/10);
+	leases_tick(x->l, paused_ns - SECONDS(4), TERM_1, LEASES_AS_LEADER, &due, /*max=*/1);
+	assert_true(leases_prolong(x->l, LEASE_B, clock_mono_ns()));
+	lease_expiry_tick(&expiry, &(struct raft_status){.role = RAFT_LEADER, .term = TERM_1},
+			  clock_mono_ns());
+	const int64_t now_ns = clock_mono_ns();
+	assert_int_equal(leases_get(x->l, LEASE_A, now_ns, &ttl_s, &left_ns, NULL), 0);
+	assert_in_range(left_ns, 1, SECONDS(6));
+	/* A renewal just after the pause gets only its TTL. */
+	assert_int_equal(leases_get(x->l, LEASE_B, now_ns, &ttl_s, &left_ns, NULL), 0);
+	assert_in_range(left_ns, 1, SECONDS(10));
+}
+
 /* leases_prolong renews only the leader's timer, without a command. */
 static void a_lease_is_prolonged_until_its_expiry_is_proposed(void **state)
 {
@@ -419,6 +456,7 @@ int main(void)
 		STORY(new_leader_restarts_the_ttl_of_every_lease),
 		STORY(leases_get_returns_the_remaining_ttl),
 		STORY(the_time_of_a_lease_counts_from_the_end_of_the_election),
+		STORY(a_pause_of_the_leader_does_not_count_against_a_lease),
 		STORY(a_lease_is_prolonged_until_its_expiry_is_proposed),
 		STORY(a_late_expiry_spares_a_new_lease_with_the_same_id),
 		STORY(lease_with_thousands_of_keys_is_revoked_in_one_revision),
