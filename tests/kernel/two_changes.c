@@ -296,6 +296,8 @@ static bool play_evicted_inode(unsigned occasion, unsigned *count)
 	make_directories(number);
 	remote_save(file, "first");
 	MUST(sys_link(&holder, file, spare_file));
+	/* Without a LOOKUP since the link, the file would pass for the source of a rename. */
+	cache_drop();
 	MUST(sys_open(&holder, spare_file, O_RDONLY, &held));
 	cache_drop();
 	plan = (struct plan){.at = {occasion}};
