@@ -7,7 +7,15 @@
 #ifndef TALLY_FS_CACHE_DENTRY_INVAL_H
 #define TALLY_FS_CACHE_DENTRY_INVAL_H
 
+#include "base/clock.h"
 #include "fs/fuse/request.h"
+
+/* The kernel may take this long to process a reply that renews a dentry. It holds no lock
+ * meanwhile, so the reply would make an expired dentry valid again. Such a dentry is dropped. */
+#define DENTRY_RENEWAL_NS NS_PER_S
+/* After the expiry of a directory's name, calls that have passed it get this long to arrive. This
+ * grace period lasts longer if the daemon is paused. */
+#define DENTRY_GRACE_NS NS_PER_S
 
 /* Starts the thread that expires stale dentries. Returns 0 or a negative errno. */
 int dentry_inval_start(struct fs *fs);

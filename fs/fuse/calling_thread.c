@@ -50,6 +50,7 @@ static void clear_record(struct calling_thread *c)
 	c->retry.file.at_ns = 0;
 	c->retry.deferred.inode = 0;
 	c->retry.dirs_count = 0;
+	c->retry.call_began_ns = 0;
 }
 
 /* Ranks a record for eviction, highest first. An idle record ranks highest. Any other ranks by how

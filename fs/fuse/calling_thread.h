@@ -53,6 +53,7 @@ struct retry {
 	 * This ring has the serial numbers of the last ones. */
 	struct inode_event dirs[RETRY_DIRS];
 	atomic_uint dirs_count;
+	_Atomic int64_t call_began_ns; /* Earlier ones in `dirs` may belong to an earlier call. */
 };
 
 /* The thread's last LOOKUP of a file (fs/cache/last_lookup.h). */

@@ -78,6 +78,7 @@ struct stale_dir_wait {
 	struct inode *child;      /* The inode that loses its name in an RMDIR or a RENAME. */
 	/* True if the call's next request returns ESTALE instead of this LOOKUP. */
 	bool defers_refusal;
+	bool timed_out; /* True if this LOOKUP is answered although its barrier has timed out. */
 };
 
 /* A reply with attributes, which may have to wait until the kernel has dropped the file's stale

@@ -130,9 +130,16 @@ void inode_expired(struct inodes *t, struct inode *n)
 	pthread_mutex_lock(&t->lock);
 	ASSERT(n->dir.expiring > 0);
 	n->dir.expired_ns = clock_mono_ns();
+	n->dir.graces++;
 	n->dir.expiring--;
 	inode_observe(t, n);
 	pthread_mutex_unlock(&t->lock);
+}
+
+void inode_end_grace(struct inode *n)
+{
+	n->dir.grace_ended_ns = clock_mono_ns();
+	n->dir.graces--;
 }
 
 int inode_path(struct inodes *t, const struct inode *n, char path[INODE_KEY_SIZE])

@@ -110,6 +110,9 @@ struct inode_dir {
 	char *left_path;            /* The malloc'ed path that the kernel had for the directory. */
 	atomic_uint expiring;       /* The number of queued expiries of that name. */
 	_Atomic int64_t expired_ns; /* The monotonic time when the last of them was done. */
+	/* The number of running grace periods (DENTRY_GRACE_NS), and when one last ended. */
+	atomic_uint graces;
+	_Atomic int64_t grace_ended_ns;
 	/* The monotonic time when a LOOKUP last let the kernel cache a dentry that it may have had
 	 * already, or 0. */
 	_Atomic int64_t renewed_ns;
@@ -514,7 +517,9 @@ bool inode_destination(struct inodes *t, const struct inode *n, struct inode_pla
  * inode_expired. Returns NULL if the name is not cached, or if `place` is out of date. */
 struct inode *inode_note_moved_away(struct inodes *t, struct inode *n,
 				    const struct inode_place *place);
+/* Records that expiry, which begins a grace period. The caller must end it. */
 void inode_expired(struct inodes *t, struct inode *n);
+void inode_end_grace(struct inode *n);
 /* Writes the NUL-terminated path of the directory `n` in the table, with a slash before each name.
  * Returns the length, or -ENAMETOOLONG. */
 int inode_path(struct inodes *t, const struct inode *n, char path[INODE_KEY_SIZE]);

@@ -80,6 +80,7 @@ static bool answer_known_dir(struct request *rq)
 
 	if (same) {
 		remember_timeout(rq, 0, n->number);
+		rq->stale_dir.timed_out = true;
 		entry_reply_live(rq, entry_live(rq, rq->name, &r, &rq->reply.attr));
 	}
 	record_done(&r);

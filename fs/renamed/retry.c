@@ -66,11 +66,11 @@ int retry_refuse(struct fs *fs, pid_t thread, struct refusal what)
 }
 
 /* Notes a request of the retry. For the first one, returns what was refused; otherwise zeros. */
-struct refusal retry_advance(struct fs *fs, pid_t thread, int64_t limit_ns)
+struct refusal retry_advance(struct fs *fs, pid_t thread)
 {
 	struct retry *r = find_retry(fs, thread);
 
-	if (!is_walking(r, limit_ns))
+	if (!r || r->state == RETRY_IDLE)
 		return (struct refusal){0};
 	return refusal_in(r, atomic_exchange(&r->state, RETRY_WALKING));
 }
@@ -144,6 +144,21 @@ void retry_note_open(struct fs *fs, pid_t thread)
 		r->has_opened = true;
 }
 
+void retry_note_call(struct fs *fs, pid_t thread)
+{
+	struct retry *r = find_retry(fs, thread);
+
+	if (r && r->dirs_count && r->state == RETRY_IDLE)
+		r->call_began_ns = clock_mono_ns();
+}
+
+int64_t retry_call_began_ns(struct fs *fs, pid_t thread)
+{
+	const struct retry *r = find_retry(fs, thread);
+
+	return r ? r->call_began_ns : 0;
+}
+
 int64_t retry_refused_ns(struct fs *fs, pid_t thread)
 {
 	const struct retry *r = find_retry(fs, thread);
@@ -171,11 +186,11 @@ bool retry_is_walking(struct fs *fs, pid_t thread, int64_t limit_ns)
 	return is_walking(find_retry(fs, thread), limit_ns);
 }
 
-struct refusal retry_peek(struct fs *fs, pid_t thread, int64_t limit_ns)
+struct refusal retry_peek(struct fs *fs, pid_t thread)
 {
 	const struct retry *r = find_retry(fs, thread);
 
-	return is_walking(r, limit_ns) ? refusal_in(r, r->state) : (struct refusal){0};
+	return r ? refusal_in(r, r->state) : (struct refusal){0};
 }
 
 uint64_t retry_refused_file(struct fs *fs, pid_t thread, int64_t limit_ns, int64_t *at_ns)
@@ -194,12 +209,11 @@ void retry_defer(struct fs *fs, pid_t thread, uint64_t node_id)
 	event_set(&find_or_add(fs, thread)->deferred, node_id, clock_mono_ns());
 }
 
-bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id, int64_t limit_ns)
+bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id)
 {
 	const struct retry *r = find_retry(fs, thread);
 
-	return r && node_id && r->deferred.inode == node_id &&
-	       is_within(r->deferred.at_ns, limit_ns);
+	return r && node_id && r->deferred.inode == node_id;
 }
 
 bool retry_has_deferred(struct fs *fs, pid_t thread, int64_t limit_ns)

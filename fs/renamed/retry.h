@@ -31,7 +31,7 @@ struct refusal {
 int retry_refuse(struct fs *fs, pid_t thread, struct refusal what);
 /* Call this for each request on a directory. Returns the thread's refusal if this is the first such
  * request after it, and otherwise zeros. */
-struct refusal retry_advance(struct fs *fs, pid_t thread, int64_t limit_ns);
+struct refusal retry_advance(struct fs *fs, pid_t thread);
 /* Resets the time of the thread's last ESTALE to now. */
 void retry_renew(struct fs *fs, pid_t thread);
 /* If the thread got ESTALE, records which file its retry has found, for retry_may_have_found and
@@ -44,12 +44,16 @@ void retry_end_walk(struct fs *fs, pid_t thread);
 void retry_end_call(struct fs *fs, pid_t thread);
 /* Records an OPEN. It is the last request of its system call, so the next one is no retry. */
 void retry_note_open(struct fs *fs, pid_t thread);
+/* Records that a request may begin a new system call, unless a retry is still walking. */
+void retry_note_call(struct fs *fs, pid_t thread);
 
 /* --- Queries --- */
 
 /* Returns when the thread last got ESTALE, even if that call has ended, or 0. */
 int64_t retry_refused_ns(struct fs *fs, pid_t thread);
-/* Returns whether that ESTALE was for a directory. */
+/* Returns the time of the last retry_note_call that has followed a retry_note_dir, or 0. */
+int64_t retry_call_began_ns(struct fs *fs, pid_t thread);
+/* Returns whether the last ESTALE was for a directory. */
 bool retry_was_for_dir(struct fs *fs, pid_t thread);
 /* Returns whether the thread's next OPEN may be the retry after an ESTALE for a directory. */
 bool retry_may_open(struct fs *fs, pid_t thread, int64_t limit_ns);
@@ -59,7 +63,7 @@ bool retry_is_walking(struct fs *fs, pid_t thread, int64_t limit_ns);
  * LOOKUP of a walk if the name has got another inode. */
 bool retry_may_repeat_lookup(struct fs *fs, pid_t thread, uint64_t name_hash, int64_t limit_ns);
 /* Returns the cause of the thread's ESTALE if no directory request has followed it, or zeros. */
-struct refusal retry_peek(struct fs *fs, pid_t thread, int64_t limit_ns);
+struct refusal retry_peek(struct fs *fs, pid_t thread);
 /* Returns the serial number of the file for which the current call has got ESTALE, or 0. If there
  * is one, *at_ns gets the time, unless `at_ns` is NULL. */
 uint64_t retry_refused_file(struct fs *fs, pid_t thread, int64_t limit_ns, int64_t *at_ns);
@@ -71,7 +75,8 @@ bool retry_may_have_found(struct fs *fs, pid_t thread, uint64_t node_id);
 
 /* Records that the thread's next request for the file with this node id must get ESTALE. */
 void retry_defer(struct fs *fs, pid_t thread, uint64_t node_id);
-bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id, int64_t limit_ns);
+/* This has no time limit, because a pause of the daemon can delay that request. */
+bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id);
 /* Returns whether a refusal is deferred, for whichever file. */
 bool retry_has_deferred(struct fs *fs, pid_t thread, int64_t limit_ns);
 /* Records that the thread has timed out waiting for a stale name to expire. */

@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 /* One path walk in the store reads at most this many records. The longest path without symbolic
@@ -22,7 +23,7 @@
 #define STEPS_MAX 4096
 #define LINKS_MAX 8
 /* A request may arrive this long after its call has passed a cached name. */
-#define IN_FLIGHT_NS NS_PER_S
+#define IN_FLIGHT_NS DENTRY_GRACE_NS
 
 /* --- What a stale name leads to now --- */
 
@@ -161,7 +162,10 @@ static enum likeness compare_names(const struct request *rq, const struct inode 
 /* Returns whether a request that arrives at `at_ns` may have passed a stale name of `n`. */
 static bool may_be_stale(const struct inode *n, int64_t at_ns, int64_t in_flight_ns)
 {
-	return n->dir.expiring || (n->dir.left_ns && at_ns < n->dir.expired_ns + in_flight_ns);
+	if (n->dir.expiring || (n->dir.left_ns && at_ns < n->dir.expired_ns + in_flight_ns))
+		return true;
+	/* A pause of the daemon delays both the requests and the end of the grace period. */
+	return in_flight_ns && (n->dir.graces || at_ns < n->dir.grace_ended_ns);
 }
 
 /* Returns whether the thread has got ESTALE, and so restarted its call, since the stale name of `n`
@@ -185,11 +189,16 @@ static bool has_restarted_call(const struct request *rq, const struct inode *n)
  * started over since that name was expired, or it has looked the directory up itself. */
 static bool avoids_stale_name(const struct request *rq, const struct inode *n)
 {
-	int64_t named_ns = n->dentry.named_ns, since_ns = rq->arrived_ns - IN_FLIGHT_NS;
+	const int64_t named_ns = n->dentry.named_ns, renewed_ns = n->dir.renewed_ns;
+	const int64_t began_ns = retry_call_began_ns(rq->fs, rq->pid);
+	/* A LOOKUP vouches for its own call. It vouches for the thread's next calls if it has
+	 * expired the dentry, which a renewal that was still on its way could undo. */
+	const int64_t expires_from_ns =
+		MAX(rq->arrived_ns - IN_FLIGHT_NS, renewed_ns ? renewed_ns + DENTRY_RENEWAL_NS : 0);
+	const int64_t since_ns = MAX(named_ns, MIN(began_ns, expires_from_ns));
 
 	return has_restarted_call(rq, n) ||
-	       retry_has_dir(rq->fs, rq->pid, n->number, RETRY_DIRS,
-			     named_ns > since_ns ? named_ns : since_ns);
+	       retry_has_dir(rq->fs, rq->pid, n->number, RETRY_DIRS, since_ns);
 }
 
 /* Returns a nonzero counter that increases whenever a directory moves, but not on removal. */
@@ -323,15 +332,19 @@ static void refuse_after_expiry(struct request *rq, int error)
 static void check_or_await_expiry(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
-	struct refusal refused = retry_advance(fs, rq->pid, IN_FLIGHT_NS + request_age_ns(rq));
-	struct inode *stale = error ? NULL : find_any_stale(rq);
+	const bool is_retry = retry_is_walking(fs, rq->pid, IN_FLIGHT_NS + request_age_ns(rq));
+	struct refusal refused = retry_advance(fs, rq->pid);
 
+	/* A request that changes a name follows its LOOKUP. Any other can begin a call. */
+	if (is_lookup(rq) || !rq->name)
+		retry_note_call(fs, rq->pid);
+	struct inode *stale = error ? NULL : find_any_stale(rq);
 	/* The kernel repeats a refused LOOKUP before it restarts the call, so refuse that too. */
 	if (refused.name_hash && is_lookup(rq) &&
 	    refused.name_hash == inode_name_hash(rq->inode, rq->name))
 		error = -ESTALE;
 	/* This call is already a retry, and must not get a second ESTALE for these names. */
-	if (stale && refused.file)
+	if (stale && is_retry && refused.file)
 		retry_renew(fs, rq->pid);
 	/* A call whose wait has timed out probably holds the lock that the expiry needs. It keeps
 	 * that lock until it gets ESTALE, so another wait would only stall other callers. */
@@ -380,7 +393,7 @@ bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id)
 	struct fs *fs = fs_of(req);
 	pid_t thread = fuse_req_ctx(req)->pid;
 
-	if (!retry_is_deferred(fs, thread, id, IN_FLIGHT_NS))
+	if (!retry_is_deferred(fs, thread, id))
 		return false;
 	int error = retry_refuse(fs, thread, (struct refusal){.node_id = id});
 	request_reply(request_new(fs, req), error);
@@ -393,7 +406,7 @@ bool stale_dir_refuses_link(fuse_req_t req, fuse_ino_t id)
 	pid_t thread = fuse_req_ctx(req)->pid;
 
 	/* If the GETATTR just got ESTALE and no LOOKUP followed, the kernel ignored that error. */
-	if (retry_peek(fs, thread, IN_FLIGHT_NS).node_id == id)
+	if (retry_peek(fs, thread).node_id == id)
 		retry_defer(fs, thread, id);
 	return stale_dir_refuses(req, id);
 }
@@ -412,9 +425,8 @@ bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 	/* A rename locks its directories, so a cached source can't expire meanwhile. A source that
 	 * is not cached was looked up just before the target, which may be looked up twice. That
 	 * lookup has also moved it back from its temporary name. */
-	return n->dir.expiring ||
-	       (retry_has_dir(fs, thread, n->number, 2, clock_mono_ns() - IN_FLIGHT_NS) &&
-		!dentry_is_evicted(fs, n));
+	return n->dir.expiring || (retry_has_dir(fs, thread, n->number, 2, /*since_ns=*/0) &&
+				   !dentry_is_evicted(fs, n));
 }
 
 /* Returns whether `from` or a directory above it may have a stale name. It takes the reference to
@@ -476,7 +488,12 @@ bool stale_dir_found(const struct request *rq, struct inode *n)
 	bool cached = stale_dir_may_cache(n);
 	if (!cached)
 		retry_note_dir(rq->fs, rq->pid, n->number);
-	return cached;
+	/* An answer without a read barrier may be as stale as a cached name. */
+	if (rq->stale_dir.timed_out) {
+		n->dentry.named_ns = clock_mono_ns();
+		dentry_inval_dir(rq->fs, n);
+	}
+	return cached && stale_dir_may_cache(n);
 }
 
 bool stale_dir_may_cache(const struct inode *n)

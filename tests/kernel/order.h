@@ -64,5 +64,10 @@ int order_require_success(int result, const char *call);
 /* Several scenes have these changes. One keeps the file's inode, and the other replaces it. */
 void change_rewrite(void);
 void change_replace(void);
+/* Each read barrier that begins between these two calls will time out. */
+void outage_begin(void);
+void outage_heal(void);
+/* Heals the outage, and waits for those timeouts. */
+void outage_end(void);
 
 #endif

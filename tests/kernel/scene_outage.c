@@ -44,15 +44,20 @@ static void stat_in_time(const struct caller *c)
 	REQUIRE(now_ns - began_ns < DAEMON_TIMEOUT_NS + SECOND, "a call waits twice");
 }
 
-static void lose_majority(void)
+void outage_begin(void)
 {
 	trace("R is cut off");
 	cut_off = true;
 }
 
-static void regain_majority(void)
+void outage_heal(void)
 {
 	cut_off = false;
+}
+
+void outage_end(void)
+{
+	outage_heal();
 	while (timers_count > 0)
 		task_join(timers[--timers_count]);
 }
@@ -60,6 +65,6 @@ static void regain_majority(void)
 const struct scene scene_outage = {
 	.name = "outage",
 	.programs = {stat_in_time},
-	.changes = {lose_majority, change_rewrite},
-	.end = regain_majority,
+	.changes = {outage_begin, change_rewrite},
+	.end = outage_end,
 };

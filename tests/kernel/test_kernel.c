@@ -4,6 +4,7 @@
  * interleaving of two callers' requests with another machine's changes. The model and the callers'
  * programs check the results themselves, and orders_play() and daemon_run() return false after a
  * violation. */
+#include "tests/kernel/late.h"
 #include "tests/kernel/order.h"
 #include "tests/kernel/two_changes.h"
 #include "tests/lib/cluster.h"
@@ -107,6 +108,35 @@ static void a_link_survives_two_changes(void **state)
 	}
 }
 
+static void assert_plays(void (*play)(void *result))
+{
+	for (uint64_t seed = 1; seed <= 48; seed++) {
+		const struct setup s = {.seed = seed,
+					.protocol =
+						seed <= 24 ? PROTOCOL_PRUNE : PROTOCOL_ONE_LOOKUP,
+					.play = play};
+		assert_true(daemon_run(&s, &(char){0}, 1));
+	}
+}
+
+static void an_overtaken_reply_causes_no_stale_open(void **state)
+{
+	(void)state;
+	assert_plays(late_play_overtaken);
+}
+
+static void a_pause_of_the_daemon_causes_no_stale_open(void **state)
+{
+	(void)state;
+	assert_plays(late_play_paused);
+}
+
+static void a_lookup_that_has_timed_out_causes_no_stale_open(void **state)
+{
+	(void)state;
+	assert_plays(late_play_timed_out);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -117,6 +147,9 @@ int main(void)
 		cmocka_unit_test(a_seed_repeats_its_orders_exactly),
 		cmocka_unit_test(an_open_survives_two_changes),
 		cmocka_unit_test(a_link_survives_two_changes),
+		cmocka_unit_test(an_overtaken_reply_causes_no_stale_open),
+		cmocka_unit_test(a_pause_of_the_daemon_causes_no_stale_open),
+		cmocka_unit_test(a_lookup_that_has_timed_out_causes_no_stale_open),
 	};
 
 	if (getenv("SEED"))

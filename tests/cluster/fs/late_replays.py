@@ -34,7 +34,7 @@ sh(f"cd {m1}; mkdir -p many gone a/sub b/sub site/sub next/sub")
 list(events("first"))
 held = os.open(f"{m2}/many", os.O_PATH)
 sh(f"for d in a b site next; do mount -t tmpfs was-$d {m2}/$d/sub; done")
-# This is RENEWAL_NS of dentry_inval.c: a name that was renewed since is dropped on any mount.
+# This is DENTRY_RENEWAL_NS: a name that was renewed since is dropped on any mount.
 time.sleep(1.1)
 sh(f"{ctl} --timeout 30s --endpoints {d1} publish tree --to many >/dev/null")
 os.rename(f"{m1}/a", f"{m1}/a2")

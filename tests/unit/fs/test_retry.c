@@ -29,9 +29,9 @@ static void threads_whose_ids_collide_keep_their_records(void **state)
 		pid_t second = first + (pid_t)CALLING_THREADS;
 		retry_refuse(&fs, first, (struct refusal){.name_hash = 1});
 		retry_defer(&fs, second, /*node_id=*/2);
-		assert_int_equal(retry_advance(&fs, first, ANY_AGE).name_hash, 1);
+		assert_int_equal(retry_advance(&fs, first).name_hash, 1);
 		retry_refuse(&fs, first, (struct refusal){.file = FILE_ID});
-		assert_true(retry_is_deferred(&fs, second, /*node_id=*/2, ANY_AGE));
+		assert_true(retry_is_deferred(&fs, second, /*node_id=*/2));
 		assert_int_equal(retry_refused_ns(&fs, second), 0);
 	}
 }
@@ -74,8 +74,8 @@ static void an_estale_record_outlasts_the_path_walk_but_not_the_call(void **stat
 
 	(void)state;
 	assert_int_equal(retry_refuse(&fs, THREAD, (struct refusal){.file = FILE_ID}), -ESTALE);
-	assert_int_equal(retry_advance(&fs, THREAD, ANY_AGE).file, FILE_ID);
-	assert_int_equal(retry_advance(&fs, THREAD, ANY_AGE).file, 0);
+	assert_int_equal(retry_advance(&fs, THREAD).file, FILE_ID);
+	assert_int_equal(retry_advance(&fs, THREAD).file, 0);
 	assert_true(retry_is_walking(&fs, THREAD, ANY_AGE));
 	retry_end_walk(&fs, THREAD);
 	assert_false(retry_is_walking(&fs, THREAD, ANY_AGE));
