@@ -87,7 +87,9 @@ int definitions_dir_is_foreign(struct mvcc *m, uint64_t revision)
 	const int error = mvcc_get(m, span_of_string(DEFINITIONS_DIR), revision, &r);
 	if (error)
 		return error == -ENOENT ? 0 : error;
-	const bool is_foreign = tree_owner(r.xattrs).size == 0;
+	/* A mirror that gets only some definitions sees no owner here, and a link count of 1. */
+	const bool is_partial = mvcc_is_sparse(m) && S_ISDIR(r.mode) && r.nlink == 1;
+	const bool is_foreign = !is_partial && tree_owner(r.xattrs).size == 0;
 	record_done(&r);
 	return is_foreign;
 }

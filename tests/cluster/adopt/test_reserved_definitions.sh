@@ -107,6 +107,7 @@ a_limited_mirror_gets_only_its_own_definitions() {
 	expect_output 'paths: later web' grep '^paths:' $m2/@status
 	expect_output '' ctl3 get --prefix @copies/
 	ctl4 get @copies/web2 | grep -q SECRET
+	expect_output '' ls -A $m2
 	expect_output '' ls -A $m4
 	expect_output '' ctl4 get --prefix ''
 }
