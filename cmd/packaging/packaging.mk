@@ -88,7 +88,7 @@ $(BUILD)/static/tallyfs $(BUILD)/static/tallyctl: $(BUILD)/static/%: $(BUILD)/cm
 	$(Q)$(CC) $(or $(LTO),-fno-lto) $(filter-out -pie,$(PROGRAM_LDFLAGS)) -static-pie \
 		--sysroot=$(STATIC_ROOT) -B$(STATIC_ROOT)/usr/lib/$(GNU_ARCH) \
 		-L$(STATIC_ROOT)/usr/lib/$(GNU_ARCH) -Wl,--gc-sections,--cref,-Map=$@.map \
-		-o $@.debug $(filter %.o %.a,$^) $(STATIC_LIBS:%=-l%) -pthread 2>$@.log || \
+		-o $@.debug $(filter %.o %.a,$^) $(STATIC_LIBS:%=-l%) -pthread >$@.log 2>&1 || \
 		{ cat $@.log; exit 1; }
 	$(Q)$(GNU_ARCH)-strip -o $@ $@.debug
 

@@ -121,9 +121,10 @@ configure() {
 		--disable-shared --enable-static --disable-nls --disable-dependency-tracking "$@"
 }
 
+# CMake 4 no longer has the old policies that nanomsg asks for.
 build_nanomsg() {
 	cmake -B out -DCMAKE_SYSTEM_NAME=Linux -DCMAKE_BUILD_TYPE=None -DNN_STATIC_LIB=ON \
-		-DNN_TESTS=OFF -DNN_TOOLS=OFF -DNN_ENABLE_DOC=OFF
+		-DNN_TESTS=OFF -DNN_TOOLS=OFF -DNN_ENABLE_DOC=OFF -DCMAKE_POLICY_VERSION_MINIMUM=3.5
 	make -C out "$jobs"
 	cp out/libnanomsg.a "$lib"
 }
