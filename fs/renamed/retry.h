@@ -75,7 +75,6 @@ bool retry_may_have_found(struct fs *fs, pid_t thread, uint64_t node_id);
 
 /* Records that the thread's next request for the file with this node id must get ESTALE. */
 void retry_defer(struct fs *fs, pid_t thread, uint64_t node_id);
-/* This has no time limit, because a pause of the daemon can delay that request. */
 bool retry_is_deferred(struct fs *fs, pid_t thread, uint64_t node_id);
 /* Returns whether a refusal is deferred, for whichever file. */
 bool retry_has_deferred(struct fs *fs, pid_t thread, int64_t limit_ns);

@@ -168,6 +168,20 @@ static bool may_be_stale(const struct inode *n, int64_t at_ns, int64_t in_flight
 	return in_flight_ns && (n->dir.graces || at_ns < n->dir.grace_ended_ns);
 }
 
+/* Returns whether `from` or a directory above it may have a stale name. It takes the reference to
+ * `from`, which may be NULL. */
+static bool is_below_stale(struct fs *fs, struct inode *from)
+{
+	while (from && !may_be_stale(from, clock_mono_ns(), IN_FLIGHT_NS)) {
+		struct inode *next = inode_parent(&fs->inodes, from);
+		inode_put(&fs->inodes, from);
+		from = next;
+	}
+	bool stale = from != NULL;
+	inode_put(&fs->inodes, from);
+	return stale;
+}
+
 /* Returns whether the thread has got ESTALE, and so restarted its call, since the stale name of `n`
  * expired. An ESTALE before the expiry counts only while the retry is under way, because that uses
  * no cached names, whereas the thread's next call might. */
@@ -395,6 +409,10 @@ bool stale_dir_refuses(fuse_req_t req, fuse_ino_t id)
 
 	if (!retry_is_deferred(fs, thread, id))
 		return false;
+	/* A late request may be an fstat(2) after O_PATH, unless a pause has delayed it. */
+	if (!retry_has_deferred(fs, thread, IN_FLIGHT_NS) &&
+	    !is_below_stale(fs, inode_find_dir(&fs->inodes, inode_of(fs, id)->dentry.dir)))
+		return false;
 	int error = retry_refuse(fs, thread, (struct refusal){.node_id = id});
 	request_reply(request_new(fs, req), error);
 	return true;
@@ -422,25 +440,14 @@ bool stale_dir_is_settled(struct fs *fs, const struct inode *n)
 /* Returns whether `n` may be the source of a rename(2) that `thread` is making. */
 bool stale_dir_may_be_source(struct fs *fs, const struct inode *n, pid_t thread)
 {
+	/* A grace period lasts through a pause of the daemon between the two LOOKUPs. */
+	int64_t since_ns = n->dir.graces ? n->dentry.named_ns : clock_mono_ns() - IN_FLIGHT_NS;
+
 	/* A rename locks its directories, so a cached source can't expire meanwhile. A source that
 	 * is not cached was looked up just before the target, which may be looked up twice. That
 	 * lookup has also moved it back from its temporary name. */
-	return n->dir.expiring || (retry_has_dir(fs, thread, n->number, 2, /*since_ns=*/0) &&
-				   !dentry_is_evicted(fs, n));
-}
-
-/* Returns whether `from` or a directory above it may have a stale name. It takes the reference to
- * `from`, which may be NULL. */
-static bool is_below_stale(struct fs *fs, struct inode *from)
-{
-	while (from && !may_be_stale(from, clock_mono_ns(), IN_FLIGHT_NS)) {
-		struct inode *next = inode_parent(&fs->inodes, from);
-		inode_put(&fs->inodes, from);
-		from = next;
-	}
-	bool stale = from != NULL;
-	inode_put(&fs->inodes, from);
-	return stale;
+	return n->dir.expiring ||
+	       (retry_has_dir(fs, thread, n->number, 2, since_ns) && !dentry_is_evicted(fs, n));
 }
 
 /* Returns whether `parent` is a second inode of the parent of `n`, whose first may be stale. */

@@ -4,6 +4,7 @@
 
 #include "fs/cache/entry.h"
 #include "tests/kernel/order.h"
+#include "tests/kernel/walk.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -204,4 +205,49 @@ void late_play_timed_out(void *unused)
 	require_current_directory(&racer);
 	task_join(other);
 	outage_end();
+}
+
+/* A thread finds a file through a stale name, as O_PATH does, and sends its next request long
+ * after. The kernel would not repeat that fstat(2). */
+static void play_late_fstat(void)
+{
+	const struct caller racer = {'a', quiet.pid, 0, exchange_before_barrier, note_sent};
+	struct fuse_attr attr;
+	struct dentry *d;
+
+	MUST(walk_path(&racer, "live/f", WALK_CACHED, &d));
+	task_sleep(3 * SECOND);
+	MUST(walk_attributes(&quiet, d->node, ATTR_ALL, NULL, &attr));
+	dentry_put(d);
+}
+
+/* A LOOKUP from long ago must not pass for that of a rename's source. A second inode would not have
+ * the directory's locks and watches. */
+static void play_late_second_move(void)
+{
+	struct dentry *before, *after;
+
+	remote_rename("live", "second", 0);
+	task_sleep(100 * MS);
+	MUST(walk_path(&quiet, "second", WALK_CACHED, &before));
+	task_sleep(3 * SECOND);
+	remote_rename("second", "third", 0);
+	task_sleep(100 * MS);
+	MUST(walk_path(&quiet, "third", WALK_CACHED, &after));
+	REQUIRE(after->node == before->node, "a gets a second inode for a directory");
+	dentry_put(before);
+	dentry_put(after);
+}
+
+void late_play_long_after(void *unused)
+{
+	struct fuse_attr attr;
+
+	(void)unused;
+	make_directories();
+	MUST(sys_stat(&quiet, "live/f", &attr));
+	if (setup.seed % 2)
+		play_late_fstat();
+	else
+		play_late_second_move();
 }

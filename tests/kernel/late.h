@@ -7,5 +7,6 @@
 void late_play_overtaken(void *unused);
 void late_play_paused(void *unused);
 void late_play_timed_out(void *unused);
+void late_play_long_after(void *unused);
 
 #endif

@@ -137,6 +137,12 @@ static void a_lookup_that_has_timed_out_causes_no_stale_open(void **state)
 	assert_plays(late_play_timed_out);
 }
 
+static void a_move_has_no_effect_on_calls_long_after_it(void **state)
+{
+	(void)state;
+	assert_plays(late_play_long_after);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -150,6 +156,7 @@ int main(void)
 		cmocka_unit_test(an_overtaken_reply_causes_no_stale_open),
 		cmocka_unit_test(a_pause_of_the_daemon_causes_no_stale_open),
 		cmocka_unit_test(a_lookup_that_has_timed_out_causes_no_stale_open),
+		cmocka_unit_test(a_move_has_no_effect_on_calls_long_after_it),
 	};
 
 	if (getenv("SEED"))
