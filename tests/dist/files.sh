@@ -18,8 +18,10 @@ done
 [ "$(jq -r .architecture "oci/$(jq -r '.[0].Config' oci/manifest.json)")" = "$ARCH" ]
 
 # Each archive that the linker has read is ours, or comes from the libraries that are listed.
+# GCC 16 always adds libatomic_asneeded.a, which is a part of its runtime like libgcc.
 strangers=$(sed -n 's/^LOAD \(.*\.a\)$/\1/p' "$STATIC"/*.map |
-	awk '!/\/(libtally|libcmd|libgcc|libgcc_eh)\.a$/ && !/\/root\/usr\/lib\//')
+	awk '!/\/(libtally|libcmd|libgcc|libgcc_eh|libatomic_asneeded)\.a$/ &&
+		!/\/root\/usr\/lib\//')
 [ -z "$strangers" ]
 for name in glibc fuse3 gnutls28 libzstd lmdb nanomsg util-linux libgcc; do
 	grep -E "^$name +[0-9][^ ]* +[A-Z]" "$STATIC/LIBRARIES"
