@@ -178,10 +178,15 @@ void late_play_paused(void *unused)
 	MUST(sys_close(&quiet, &held));
 }
 
+/* Renews the name early, so that this reply can't be late when the other LOOKUP times out. */
 static void *open_twice_in_outage(void *ctx)
 {
-	task_sleep(DAEMON_TIMEOUT_NS - 500 * MS);
+	struct fuse_attr attr;
+
+	task_sleep(100 * MS);
 	outage_heal();
+	MUST(sys_stat(&quiet, "live/f", &attr));
+	task_sleep(DAEMON_TIMEOUT_NS - 600 * MS);
 	open_twice();
 	return ctx;
 }
