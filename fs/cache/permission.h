@@ -39,9 +39,9 @@ void permission_forget(struct fs *fs, struct inode *n);
 /* Invalidates the cached attributes of the directory `n` if its permissions differ from those of
  * `r`. `r` is the directory's newest record. */
 void permission_follow(struct fs *fs, struct inode *n, const struct record *r);
-/* Rereads the permissions of a directory whose inode was just made from a record that was read at
- * `revision` or later. The thread that follows the store's events may have handled a change before
- * the inode existed. Does nothing if `n` is no directory. */
+/* Rereads the permissions of a directory that the kernel knows as of `revision` or later. A new
+ * inode needs that, because the thread that follows the store's events may have handled a change
+ * before the inode existed. Does nothing if `n` is no directory. */
 void permission_follow_since(struct fs *fs, struct inode *n, uint64_t revision);
 
 /* Applies Linux's permission rules to the access `want` to `r`, for a caller other than root. It

@@ -1,5 +1,5 @@
-/* late.c: a late reply or request must not let an open by path find a directory that has left that
- * path. Each play runs in a new process, so static variables begin as zeros. */
+/* late.c: a late reply, request or notification must not let a call find a directory in its old
+ * place or state. Each play runs in a new process, so static variables begin as zeros. */
 #include "tests/kernel/late.h"
 
 #include "fs/cache/entry.h"
@@ -42,16 +42,23 @@ static void make_directories(void)
 	task_sleep(NAME_NS + SECOND);
 }
 
+static void close_directory(const struct caller *c, struct open_file *f)
+{
+	const struct fuse_release_in in = {.fh = f->opened.fh};
+	struct node *n = f->dentry->node;
+
+	wire_background(c, MESSAGE(RELEASEDIR, n->id, BODY(in)), n);
+	dentry_put(f->dentry);
+}
+
 static void require_current_directory(const struct caller *c)
 {
 	struct open_file f;
 
 	MUST(sys_open(c, "live", O_DIRECTORY, &f));
-	struct node *n = f.dentry->node;
-	REQUIRE(n->attr.ino == remote_read("live", 0).ino, "%c opens the old directory", c->name);
-	const struct fuse_release_in in = {.fh = f.opened.fh};
-	wire_background(c, MESSAGE(RELEASEDIR, n->id, BODY(in)), n);
-	dentry_put(f.dentry);
+	REQUIRE(f.dentry->node->attr.ino == remote_read("live", 0).ino,
+		"%c opens the old directory", c->name);
+	close_directory(c, &f);
 }
 
 static void require_current_file(const struct caller *c)
@@ -255,4 +262,50 @@ void late_play_long_after(void *unused)
 		play_late_fstat();
 	else
 		play_late_second_move();
+}
+
+static void move_and_pause_after_lookup(void)
+{
+	static unsigned occasions;
+
+	if (last_sent != FUSE_LOOKUP || ++occasions != 2)
+		return;
+	remote_rename("second", "third", 0);
+	task_sleep(50 * MS);
+	trace("the daemon is paused");
+	now_ns += 3 * SECOND;
+}
+
+/* Another machine makes the same rename between the LOOKUPs of the source and the target. If both
+ * gave the same inode, the kernel would report success without a request. */
+void late_play_paused_rename(void *unused)
+{
+	const struct caller racer = {'a', quiet.pid, 0, move_and_pause_after_lookup, note_sent};
+
+	(void)unused;
+	make_directories();
+	remote_rename("live", "second", 0);
+	task_sleep(100 * MS);
+	const int result = sys_rename(&racer, "second", "third");
+	REQUIRE(result == -ENOENT, "a loses a rename, and gets %d", result);
+}
+
+/* The open can overtake the notification that the directory has changed. */
+void late_play_notification(void *unused)
+{
+	struct fuse_attr attr;
+	struct open_file f;
+
+	(void)unused;
+	make_directories();
+	for (uint32_t mode = 0750; mode <= 0757; mode++) {
+		task_sleep(3 * SECOND);
+		tasks_shuffle();
+		MUST(sys_stat(&quiet, "live", &attr));
+		remote_chmod("live", mode);
+		MUST(sys_open(&quiet, "live", O_DIRECTORY, &f));
+		MUST(walk_attributes(&quiet, f.dentry->node, ATTR_ALL, NULL, &attr));
+		REQUIRE((attr.mode & 0777) == mode, "a's open directory has the old mode");
+		close_directory(&quiet, &f);
+	}
 }

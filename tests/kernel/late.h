@@ -1,4 +1,4 @@
-/* late.h: plays fixed races in which a directory moves while a reply or a request is late. */
+/* late.h: plays fixed races in which a directory changes while a message is late. */
 #ifndef TALLY_TESTS_KERNEL_LATE_H
 #define TALLY_TESTS_KERNEL_LATE_H
 
@@ -8,5 +8,7 @@ void late_play_overtaken(void *unused);
 void late_play_paused(void *unused);
 void late_play_timed_out(void *unused);
 void late_play_long_after(void *unused);
+void late_play_paused_rename(void *unused);
+void late_play_notification(void *unused);
 
 #endif

@@ -143,6 +143,18 @@ static void a_move_has_no_effect_on_calls_long_after_it(void **state)
 	assert_plays(late_play_long_after);
 }
 
+static void a_pause_of_the_daemon_gives_no_rename_two_winners(void **state)
+{
+	(void)state;
+	assert_plays(late_play_paused_rename);
+}
+
+static void an_open_directory_has_current_attributes(void **state)
+{
+	(void)state;
+	assert_plays(late_play_notification);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -157,6 +169,8 @@ int main(void)
 		cmocka_unit_test(a_pause_of_the_daemon_causes_no_stale_open),
 		cmocka_unit_test(a_lookup_that_has_timed_out_causes_no_stale_open),
 		cmocka_unit_test(a_move_has_no_effect_on_calls_long_after_it),
+		cmocka_unit_test(a_pause_of_the_daemon_gives_no_rename_two_winners),
+		cmocka_unit_test(an_open_directory_has_current_attributes),
 	};
 
 	if (getenv("SEED"))

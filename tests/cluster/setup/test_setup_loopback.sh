@@ -249,7 +249,8 @@ publish_of_a_users_checkout_gives_that_user_no_file() {
 	chown 33:34 a/shared/cron.d/web
 	chown -R 4711:4711 checkout
 	chmod 6755 checkout/new
-	files() { (cd a/shared/cron.d && stat -c %u:%g:%a . job web new); }
+	# The kernel caches a directory's attributes until it is opened (docs/semantics.md).
+	files() { (cd a/shared/cron.d && stat -c %u:%g:%a - job web new <.); }
 	quietly on a publish checkout --to /cron.d
 	expect_words '0:0:755 0:0:644 33:34:644 0:0:755' files
 	quietly on a publish checkout --to /cron.d --chown :5
