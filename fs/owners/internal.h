@@ -6,7 +6,7 @@
 #include "fs/owners/owners.h"
 #include "store/owners/node.h"
 
-/* The conversion waits this long for the other members to switch. */
+/* A member waits this long for the others to record their accounts, and again to switch. */
 #define OWNERS_MEMBERS_NS (2 * NS_PER_S)
 
 /* Each state queues the requests of the previous one, and more. */
@@ -50,6 +50,7 @@ struct owners {
 	/* Only the thread uses the rest. */
 	struct accounts *local, *table;
 	bool is_recorded;      /* True if the cluster has the accounts `local` as this member's. */
+	int64_t recorded_ns;   /* When this daemon has last recorded them. */
 	int64_t mixed_ns;      /* Since when the table shows a conversion in progress, or 0. */
 	int64_t committed_ns;  /* When the conversion has last committed open files. */
 	int64_t invalidate_ns; /* The time of the second invalidation, or 0. */

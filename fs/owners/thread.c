@@ -79,7 +79,7 @@ static void serve_queue(struct fs *fs, int error)
 
 	if (error == -EINPROGRESS) { /* They wait as for a read barrier, and for the members. */
 		const int64_t patience_ns =
-			fs->settings->timeout_ns + (o->mixed_ns ? OWNERS_MEMBERS_NS : 0);
+			fs->settings->timeout_ns + (o->table ? OWNERS_MEMBERS_NS : 0);
 		owners_end_waiting(fs, store_cut_off(fs->store) ? 0 : patience_ns);
 		return;
 	}

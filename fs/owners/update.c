@@ -176,6 +176,16 @@ static bool must_record(struct fs *fs)
 	       (o->table->count > 0 || owners_may_start(fs));
 }
 
+/* A node that has not served yet must not begin to go by numbers only because the others need a
+ * moment to follow. It would show their users' files to its own. */
+static bool awaits_records(struct fs *fs)
+{
+	const struct owners *o = fs->owners;
+
+	return o->state == OWNERS_CLOSED && clock_mono_ns() - o->recorded_ns < OWNERS_MEMBERS_NS &&
+	       store_recorded_members(fs->store, o->table) == 0;
+}
+
 /* Records this member's accounts, and starts the table when nothing is in the way any more. */
 static int prepare(struct fs *fs)
 {
@@ -189,10 +199,14 @@ static int prepare(struct fs *fs)
 		if (error)
 			return error;
 		o->is_recorded = true;
+		o->recorded_ns = clock_mono_ns();
 	}
-	if (o->table->start || !o->is_recorded || !owners_may_start(fs) ||
-	    store_owners_must_wait(fs->store, o->table, obstacle))
+	if (o->table->start || !o->is_recorded || !owners_may_start(fs))
 		return 0;
+	/* This comes first, because the last record may arrive between the two calls. */
+	const bool awaits = awaits_records(fs);
+	if (store_owners_must_wait(fs->store, o->table, obstacle))
+		return awaits ? -EINPROGRESS : 0;
 	store_list_members(fs->store, &list);
 	return submit_list(fs, "", &list);
 }

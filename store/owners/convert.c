@@ -43,7 +43,7 @@ uint32_t convert_checksum(const struct record *r)
 	return sum;
 }
 
-/* Only a new cluster can have a member that has not recorded its accounts yet. */
+/* Only a cluster that had nothing to convert can have a member without recorded accounts. */
 static int load_member(struct conversion *v, struct span name)
 {
 	const struct account *recorded = accounts_find(v->table, ACCOUNT_RECORDED, name);
@@ -90,6 +90,9 @@ static uint32_t decide_id(struct conversion *v, const struct id_place *at,
 			return origin->revision <= s->switched
 				       ? id_map_to_cluster(s->map, at->kind, at->id)
 				       : at->id;
+	/* A member that has not recorded its accounts yet will convert its own IDs. */
+	if (accounts_find(v->table, ACCOUNT_MEMBER, span_of_string(origin->node)))
+		return at->id;
 	/* The first conversion may have known a writer that has been compacted since. */
 	if (v->table->is_converted || origin->revision > v->table->start)
 		return at->id;

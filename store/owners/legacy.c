@@ -4,6 +4,7 @@
 #include "store/command/acl.h"
 #include "store/command/command.h"
 #include "store/command/tree.h"
+#include "store/mvcc/copy.h"
 
 #include <errno.h>
 #include <linux/posix_acl.h>
@@ -13,6 +14,8 @@
 #define ID_BYTES 4u
 /* A revision begins with the event of a rename or link, so a search reads only this many. */
 #define EVENTS_MAX 256u
+/* A cluster stores fewer records than this while its members start. */
+#define FIRST_RECORDS_MAX 1024u
 
 bool id_place_next_in_acl(struct span acl, struct id_place *at)
 {
@@ -69,6 +72,35 @@ bool legacy_has_any(const struct record *r, const struct id_set *ids)
 		if (id_set_has(ids, at.kind, at.id))
 			return true;
 	return false;
+}
+
+struct survey {
+	struct mvcc *m;
+	bool found; /* True if a record has an ID that can be translated, or is unreadable. */
+};
+
+static void survey_record(void *ctx, const struct mvcc_event *e)
+{
+	struct survey *s = ctx;
+	struct record r = {0};
+
+	if (s->found || e->type != MVCC_EVENT_PUT)
+		return;
+	s->found = mvcc_get_stored(s->m, e->rev, &r) != 0;
+	for (struct id_place at = {0}; !s->found && id_place_next(&r, &at);)
+		s->found = id_is_translated(at.id);
+	record_done(&r);
+}
+
+bool legacy_is_absent(struct mvcc *m)
+{
+	const uint64_t revision = mvcc_revision(m);
+	struct survey s = {.m = m};
+	struct rev from = {.main = 1};
+
+	return revision <= FIRST_RECORDS_MAX &&
+	       mvcc_records(m, &from, FIRST_RECORDS_MAX, survey_record, &s) == 0 && !s.found &&
+	       from.main > revision;
 }
 
 /* The order counts, because a conversion can swap two entries of an ACL. */

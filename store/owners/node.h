@@ -16,6 +16,8 @@ enum owners_mode store_owners_mode(const struct store *s);
 bool store_owners_are_mixed(struct store *s, const struct accounts *table);
 /* Appends an ACCOUNT_MEMBER for each member. */
 void store_list_members(struct store *s, struct writer *list);
+/* Returns the number of members, or 0 unless all have recorded their accounts. */
+unsigned store_recorded_members(struct store *s, const struct accounts *table);
 /* Returns true if the cluster can't start to go by names yet, and describes what it waits for. */
 bool store_owners_must_wait(struct store *s, const struct accounts *table,
 			    char obstacle[OWNERS_OBSTACLE_BYTES]);

@@ -1,6 +1,7 @@
 /* owners_io.c: decides when a cluster may start to go by names (store/owners/node.h). */
 #include "store/apply/apply.h"
 #include "store/ext.h"
+#include "store/owners/legacy.h"
 #include "store/owners/node.h"
 #include "store/replica/internal.h"
 #include "store/tables/draft.h"
@@ -34,8 +35,7 @@ void store_list_members(struct store *s, struct writer *list)
 	pthread_mutex_unlock(&s->status.mutex);
 }
 
-/* Returns the number of members, or 0 unless all have recorded their accounts. */
-static unsigned count_recorded_members(struct store *s, const struct accounts *table)
+unsigned store_recorded_members(struct store *s, const struct accounts *table)
 {
 	const struct members *members = &s->status.cluster.members;
 
@@ -52,18 +52,20 @@ static unsigned count_recorded_members(struct store *s, const struct accounts *t
 bool store_owners_must_wait(struct store *s, const struct accounts *table,
 			    char obstacle[OWNERS_OBSTACLE_BYTES])
 {
-	const unsigned recorded = count_recorded_members(s, table);
+	const unsigned recorded = store_recorded_members(s, table);
 	const unsigned expected = s->config.owners_now ? 0 : accounts_expected_members(s->mvcc);
 	char mirror[STORE_NAME_MAX];
 
 	obstacle[0] = '\0';
 	if (store_format(s) < FORMAT_OWNER_NAMES)
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "all members are upgraded");
-	else if (mvcc_revision(s->mvcc) <= 1) /* A new cluster has nothing to convert. */
+	else if (mvcc_revision(s->mvcc) <= 1) /* Even the root directory is new. */
 		return false;
 	else if (ext_find_old_mirror(s, mirror))
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES,
 			 "the mirror %s is upgraded from 0.9.0, or forgotten", mirror);
+	else if (legacy_is_absent(s->mvcc)) /* There is nothing to convert. */
+		return false;
 	else if (recorded == 0)
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "all members are up");
 	else if (recorded < expected)

@@ -141,6 +141,38 @@ members_that_disagree_about_numbers_expose_nothing() {
 	refused b bob eve
 }
 
+# The others need a moment to notice that c wants names.
+# TEST: accounts_machines 4
+a_member_that_starts_with_names_waits_for_the_others_accounts() {
+	four_machines
+	members_up owners=numbers
+	at a chmod 1777 a
+	private a ann shared
+	stop c
+	start c
+	serving c
+	refused c eve shared
+	expect_output ann as b bob cat b/shared
+}
+
+# This is the state of a new cluster in which root's first changes have overtaken the start.
+# TEST: accounts_machines 4
+files_of_root_alone_do_not_wait_for_a_missing_member() {
+	four_machines
+	members_up owners=numbers
+	at a sh -ec 'chmod 1777 a; mkdir a/etc; echo root >a/etc/motd'
+	stop a b c
+	start a
+	start b
+	serving a b
+	private a ann ann
+	refused b bob ann
+	start c
+	serving c
+	refused c eve ann
+	expect_output ann as b ann cat b/ann
+}
+
 # A cluster with owners=numbers stores what 0.9.0 stores.
 # TEST: accounts_machines 4
 old_numbers_are_converted_and_never_come_back() {
