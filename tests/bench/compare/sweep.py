@@ -43,6 +43,7 @@ def sweep(work):
         with module.sides(work) as sides_for:
             for title, workload, size in rows:
                 sides = sides_for(workload)
+                time.sleep(1.5)  # The members store the last row's changes in the background.
                 peer, ours = in_turns(sides, lambda side, turn: cost(side, turn, workload, size),
                                       PAIRS).values()
                 cpu, elapsed = ([median(run[i] for run in runs) for runs in (ours, peer)]
