@@ -4,7 +4,8 @@ Three members and a mirror each have an ext4 disk, an adopted directory and the 
 soak_load.py. The run fails on a stale read, a lost write, members that differ, an erased secret
 that stays on a disk, or a cluster that does not recover from a fault. It also fails if memory or
 descriptors grow in its second half, or if deleted files still take disk space at its end. A restart
-would hide a leak of memory, so only n2 and n3 are ever killed, and they are not measured.
+would hide a leak of memory, so meanwhile only n2 and n3 are killed, and they are not measured. Two
+more minutes before the run, and two after it, kill and stop all members at once.
 
 With SOAK_PAIR=1, there are two members with `handover`, and n1 often works alone.
 """
@@ -118,6 +119,23 @@ def made_leader(machine):
     return between(machine, f"tallyctl move-leader {machine.name}", "")
 
 
+@contextlib.contextmanager
+def all_down(end):
+    for i in MEMBERS:
+        n[i].run(DAEMON + end)
+    yield
+    for i in MEMBERS:  # A start may wait for a quorum.
+        n[i].run("systemctl start --no-block tallyfs@shared")
+
+
+def all_killed(_):
+    return all_down("kill -KILL $daemon")
+
+
+def all_stopped(_):
+    return all_down("systemctl stop tallyfs@shared")
+
+
 FAULTS = [(fault, i) for fault, victims in {
     cut_off: MACHINES, frozen: MACHINES, full: MACHINES, killed: MEMBERS[1:],
     restarted: MEMBERS[1:], made_leader: MEMBERS}.items() for i in victims]
@@ -167,6 +185,11 @@ def run_minute(minute, fault, victim):
     print(f"{minute:3} {victim.name} {fault.__name__:11}",
           *(f"{value:7}" for value in figures.values()), flush=True)
     return figures
+
+
+def restart_all():
+    for fault in all_killed, all_stopped:
+        run_minute("-", fault, n[1])
 
 
 def check_data():
@@ -228,10 +251,12 @@ try:
     loads = [start_load(n[i], "mirror" if i == 4 else "member") for i in n]
     print("minute, fault,", ", ".join(" ".join(key) for key in measure()), flush=True)
     random.shuffle(FAULTS)
+    restart_all()
     samples = []
     for minute in range(MINUTES):
         fault, i = FAULTS[minute % len(FAULTS)]
         samples.append(run_minute(minute + 1, fault, n[i]))
+    restart_all()
     check_data()
     check_disks(samples)
     check_growth(samples)
