@@ -3,12 +3,14 @@ import base64
 import json
 import os
 import random
+import subprocess
 import time
 from contextlib import closing
 from http.client import HTTPConnection
+from pathlib import Path
 from statistics import median
 
-from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, ports
+from cluster import BASELINE, BUILD, Cluster, Node, Unmeasured, old_and_new, ports, wait_for
 from etcd import ETCD, enable_auth, etcd_follower, grpc
 from pairs import AS_FAST, PAIRS, Pairs, expect_mean, ratio_of_rates, timed, verdict
 from runner import scaled
@@ -241,4 +243,28 @@ def growth(_):
         verdict(f"{name}: the largest growth", max(b / a for a, b in cells), "<= 5")
 
 
-SCALE_PARTS = (sites, gets, etcd, token, tokenless, million, equal, growth)
+SCALE_PARTS = (sites, gets, etcd, token, tokenless, million, equal, growth, erasure)
+
+
+def erasure(_):
+    """Measures how far a restarted node's resident memory rises while it erases one file."""
+    leak = "a password that has leaked"
+
+    def is_stored(node):
+        return subprocess.call(["grep", "-rqsF", leak, node.data]) == 0
+
+    for name, grow, count in GROWN[:2]:
+        with Cluster(BUILD, size=1, node_class=ApiNode) as cluster:
+            node = cluster.leader
+            cluster.tallyctl("put", "secret", leak)
+            grow(cluster, scaled(count))
+            cluster.tallyctl("put", "secret", "removed")
+            node.restart()
+            if not is_stored(node):
+                raise Unmeasured("the secret is not visible in the node's files")
+            before = node.proc_field("status", "VmRSS")
+            Path(f"/proc/{node.process.pid}/clear_refs").write_text("5")  # This resets VmHWM.
+            cluster.tallyctl("compact", "now", "secret", "--timeout", "5m")
+            wait_for("the erasure", lambda node=node: not is_stored(node), step_s=1)
+            verdict(f"erasing one file among {scaled(count)} {name}: MiB",
+                    (node.proc_field("status", "VmHWM") - before) / 1024, "<= 32")
