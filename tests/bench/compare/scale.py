@@ -243,9 +243,6 @@ def growth(_):
         verdict(f"{name}: the largest growth", max(b / a for a, b in cells), "<= 5")
 
 
-SCALE_PARTS = (sites, gets, etcd, token, tokenless, million, equal, growth, erasure)
-
-
 def erasure(_):
     """Measures how far a restarted node's resident memory rises while it erases one file."""
     leak = "a password that has leaked"
@@ -268,3 +265,6 @@ def erasure(_):
             wait_for("the erasure", lambda node=node: not is_stored(node), step_s=1)
             verdict(f"erasing one file among {scaled(count)} {name}: MiB",
                     (node.proc_field("status", "VmHWM") - before) / 1024, "<= 32")
+
+
+SCALE_PARTS = (sites, gets, etcd, token, tokenless, million, equal, growth, erasure)
