@@ -30,7 +30,7 @@ for part; do
 		kept | packing | loopback | loopback-five | wear | slow-disk | idle-memory | \
 		install | idle | busy-crash | live | live-busy | past | crash | deleted | \
 		mirror-disk | backup | browse | parallel | programs | sweep | sweep-history | \
-		one-client)
+		one-client | erasure)
 		compare "$part" ;;
 	*) alone "$part" ;;
 	esac || status=$?
