@@ -72,6 +72,17 @@ static int record_member(struct plan *p, struct accounts *table, const struct co
 	return 0;
 }
 
+/* A draft from before the start can have numbers, which its commit would store as cluster IDs. */
+static int check_no_drafts(struct plan *p)
+{
+	struct drafts drafts;
+	const int err = plan_check_read(p, drafts_load(p->m, &drafts));
+	const bool any = drafts.count > 0;
+
+	drafts_done(&drafts);
+	return err == 0 && any ? -EINPROGRESS : err;
+}
+
 /* Adds a name, or a step of a member. The first list of members starts the table. */
 static int add_entry(struct plan *p, struct accounts *table, const struct account *a)
 {
@@ -81,6 +92,9 @@ static int add_entry(struct plan *p, struct accounts *table, const struct accoun
 		return bind_name(p, table, a) ? 0 : -ENOSPC;
 	if (a->kind < ACCOUNT_MEMBER || a->kind > ACCOUNT_CONVERTED || (!table->start && !starts))
 		return -EINVAL;
+	const int err = table->start ? 0 : check_no_drafts(p);
+	if (err)
+		return err;
 	if (starts ? !table->start : !accounts_find(table, a->kind, a->name))
 		accounts_add(&p->accounts, a->kind, mvcc_revision(p->m), a->name);
 	return 0;

@@ -36,6 +36,9 @@ int handler_draft_command(struct store *s, const struct rpc_request *r, struct c
 		answer_refuse(out, -EBADMSG, "malformed step of a publish or rollback");
 		return -EBADMSG;
 	}
+	/* A draft would hold the start back, and users would go by numbers meanwhile. */
+	if (step.verb == DRAFT_PUBLISH && handler_refuses_numbers(s, out))
+		return -EBUSY;
 	/* tallyctl has checked the revision, but a restore may have lost it since. */
 	if ((step.verb == DRAFT_ROLLBACK || step.verb == DRAFT_REVERT) &&
 	    handler_refuses_lost(s, step.revision, out))
@@ -71,8 +74,8 @@ static const char *draft_error_text(int error)
 		       "has changed: handle the other files one by one";
 	case DRAFT_HAS_OLD_NUMBERS:
 		return "that state is from before owners went by name, and its numbers could give "
-		       "files to other accounts; nothing has changed: copy the content from "
-		       "PATH@REV instead";
+		       "files to other accounts; nothing has changed: publish again, or copy an "
+		       "old version from PATH@REV";
 	case -EMLINK:
 		return "a file has more than 1000 hard links";
 	case -ENOENT:

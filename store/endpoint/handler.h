@@ -81,6 +81,8 @@ struct handler {
 handler_read_fn handler_get, handler_history, handler_lease_list, handler_locks, handler_status,
 	handler_health, handler_hash, handler_member_list, handler_cut_plan, handler_accounts,
 	handler_owner_survey, handler_versions;
+/* Returns true, and tells the client to retry, if a new cluster is about to go by names. */
+bool handler_refuses_numbers(struct store *s, struct answer *out);
 /* Appends `kv` with the content of `r`, or with the part that the GET `q` asks for. */
 int handler_encode_value(struct mvcc *m, const struct record *r, const struct kv *kv,
 			 const struct rpc_request *q, struct writer *w);

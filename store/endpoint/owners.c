@@ -10,6 +10,23 @@
 
 #define SURVEY_PAGE_RECORDS 1024u
 
+static void refuse_until_start(struct answer *out)
+{
+	answer_refuse(out, -EBUSY, "the cluster is recording the accounts of its members");
+}
+
+bool handler_refuses_numbers(struct store *s, struct answer *out)
+{
+	struct accounts *table = NULL;
+	const bool refuses =
+		accounts_load(store_mvcc(s), &table) == 0 && store_owners_start_soon(s, table);
+
+	if (refuses)
+		refuse_until_start(out);
+	accounts_free(table);
+	return refuses;
+}
+
 void handler_accounts(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct accounts *table = NULL;
@@ -23,6 +40,8 @@ void handler_accounts(struct store *s, const struct rpc_request *r, struct answe
 		answer_refuse(out, -EBUSY, "the owners of files are being converted");
 	else if (table->start)
 		writer_raw(&out->text, table->bytes.data, table->bytes.size);
+	else if (store_owners_start_soon(s, table))
+		refuse_until_start(out);
 	accounts_free(table);
 }
 

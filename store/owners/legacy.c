@@ -98,6 +98,8 @@ bool legacy_is_absent(struct mvcc *m)
 	struct survey s = {.m = m};
 	struct rev from = {.main = 1};
 
+	if (revision <= 1) /* The root directory belongs to the user of the first daemon. */
+		return true;
 	return revision <= FIRST_RECORDS_MAX &&
 	       mvcc_records(m, &from, FIRST_RECORDS_MAX, survey_record, &s) == 0 && !s.found &&
 	       from.main > revision;

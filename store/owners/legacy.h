@@ -26,7 +26,7 @@ bool id_place_next_in_acl(struct span acl, struct id_place *at);
 struct span id_part_acl(const struct record *r, enum id_part part);
 
 bool legacy_has_any(const struct record *r, const struct id_set *ids);
-/* Returns true if the whole history is short, and has no ID that a map could translate. */
+/* Returns true if the whole history is short, and no change has an ID that a map translates. */
 bool legacy_is_absent(struct mvcc *m);
 /* Returns 0 if the conversion, which ended at the revision `settled`, has seen the same file with
  * the same IDs, and kept them. Otherwise returns 1, or an error of mvcc.h. */

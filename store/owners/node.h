@@ -21,6 +21,8 @@ unsigned store_recorded_members(struct store *s, const struct accounts *table);
 /* Returns true if the cluster can't start to go by names yet, and describes what it waits for. */
 bool store_owners_must_wait(struct store *s, const struct accounts *table,
 			    char obstacle[OWNERS_OBSTACLE_BYTES]);
+/* Returns true if this node is about to make a cluster without numbers go by names. */
+bool store_owners_start_soon(struct store *s, const struct accounts *table);
 /* Appends the line "owners" of @status. */
 void store_owners_status(struct store *s, struct writer *out);
 

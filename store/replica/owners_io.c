@@ -59,11 +59,11 @@ bool store_owners_must_wait(struct store *s, const struct accounts *table,
 	obstacle[0] = '\0';
 	if (store_format(s) < FORMAT_OWNER_NAMES)
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "all members are upgraded");
-	else if (mvcc_revision(s->mvcc) <= 1) /* Even the root directory is new. */
-		return false;
 	else if (ext_find_old_mirror(s, mirror))
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES,
 			 "the mirror %s is upgraded from 0.9.0, or forgotten", mirror);
+	else if (draft_cache_oldest(apply_drafts(s->apply)) != UINT64_MAX)
+		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "no publish is running or unconfirmed");
 	else if (legacy_is_absent(s->mvcc)) /* There is nothing to convert. */
 		return false;
 	else if (recorded == 0)
@@ -72,9 +72,15 @@ bool store_owners_must_wait(struct store *s, const struct accounts *table,
 		snprintf(obstacle, OWNERS_OBSTACLE_BYTES,
 			 "the cluster has %u members again, or one starts with owners=names-now",
 			 expected);
-	else if (draft_cache_oldest(apply_drafts(s->apply)) != UINT64_MAX)
-		snprintf(obstacle, OWNERS_OBSTACLE_BYTES, "no publish is running or unconfirmed");
 	return obstacle[0] != '\0';
+}
+
+bool store_owners_start_soon(struct store *s, const struct accounts *table)
+{
+	char obstacle[OWNERS_OBSTACLE_BYTES];
+
+	return !table->start && !s->mirror && !s->config.witness && !s->config.owners_by_number &&
+	       legacy_is_absent(s->mvcc) && !store_owners_must_wait(s, table, obstacle);
 }
 
 void store_owners_status(struct store *s, struct writer *out)

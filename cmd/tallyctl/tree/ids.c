@@ -11,6 +11,8 @@
 static struct accounts *table, *local;
 static enum owners_mode mode;
 static int64_t fetched_ns;
+/* True if the cluster has begun to go by names, which gave earlier IDs another meaning. */
+static bool has_switched;
 
 static int install(const struct response *response)
 {
@@ -19,12 +21,13 @@ static int install(const struct response *response)
 
 	if (!got)
 		return ctl_refuse("the node sent a malformed table of accounts");
+	const bool had_numbers = table && !table->start;
 	accounts_free(table);
 	accounts_free(local);
 	table = got;
 	local = got->count ? passwd_read(passwd_paths, &whole) : accounts_decode((struct span){0});
 	mode = response->count == OWNERS_BY_NUMBER ? OWNERS_BY_NUMBER : OWNERS_BY_NAME;
-	ids_install(id_map_new(table, local, mode));
+	has_switched |= ids_install(id_map_new(table, local, mode)) && had_numbers;
 	fetched_ns = clock_mono_ns();
 	return CTL_DONE;
 }
@@ -85,4 +88,17 @@ int ids_bind(struct ctl *ctl, const struct listing *l)
 		return CTL_DONE;
 	const int status = ids_fetch(ctl);
 	return status == CTL_DONE && mode == OWNERS_BY_NAME ? bind_used(ctl, &used) : status;
+}
+
+int ids_confirm(struct ctl *ctl, const struct listing *l)
+{
+	if (table && !table->start)
+		fetched_ns = clock_mono_ns() - FRESH_NS;
+	else if (!has_switched)
+		return CTL_DONE;
+	const int status = ids_bind(ctl, l);
+	if (status != CTL_DONE || !has_switched)
+		return status;
+	has_switched = false;
+	return ctl_refuse("owners have just begun to go by name, so nothing was saved: try again");
 }

@@ -12,5 +12,8 @@ int ids_fetch(struct ctl *ctl);
 int ids_localize(struct ctl *ctl, struct tree_entry *e);
 /* Makes sure that the owners and groups in `l` have cluster IDs, before it is uploaded. */
 int ids_bind(struct ctl *ctl, const struct listing *l);
+/* Refuses the upload of `l` if its IDs may have been fetched as numbers, and mean other accounts
+ * now. Call it once its draft exists, which keeps the cluster from switching to names. */
+int ids_confirm(struct ctl *ctl, const struct listing *l);
 
 #endif

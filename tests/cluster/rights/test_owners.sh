@@ -208,6 +208,55 @@ publish_private() {
 	ctl_at $1 publish $3 --to $3 >/dev/null 2>&1
 }
 
+# The publishes wait for the first quorum, and so race with the start of the table.
+# TEST: accounts_machines 4
+the_first_publishes_of_a_new_cluster_go_by_name() {
+	four_machines
+	publishers=
+	for one in a b; do
+		mkdir -m 755 tree.$one
+		at $one sh -ec "cd tree.$one; umask 077; echo ann >f; chown ann:ann f"
+		head -c 3M /dev/urandom >tree.$one/large
+		start $one
+		eventually test -S data.$one/ctl
+		ctl_at $one publish tree.$one --to $one >>said 2>&1 &
+		publishers="$publishers $!"
+	done
+	for one in $publishers; do wait $one || wrong "a publish has failed: $(cat said)"; done
+	serving a b
+	for one in a b; do
+		for tree in a b; do
+			expect_output ann as $one ann cat $one/$tree/f
+			refused $one bob $tree/f
+		done
+	done
+}
+
+# The cluster starts to go by names while the publish waits for an answer to its question.
+# TEST: accounts_machines 4
+a_publish_that_has_listed_numbers_uploads_none_as_names() {
+	four_machines
+	members_up owners=numbers
+	publish_private a ann tree
+	chown 4711 tree # The publish then keeps the shared owners.
+	at a mkdir a/tree/gone
+	echo changed >tree/f
+	mkfifo answers
+	exec 3<>answers
+	at b script -qec "$ctl --endpoints $PWD/data.b publish tree --to tree" /dev/null \
+		<answers >said &
+	publisher=$!
+	eventually grep -q 'y/N' said
+	stop a
+	start a
+	serving a
+	eventually goes_by_names a
+	echo y >&3
+	! wait $publisher || wrong "the publish has succeeded: $(cat said)"
+	grep -q 'just begun.*try again' said || wrong "it said: $(cat said)"
+	expect_output ann as a ann cat a/tree/f
+}
+
 # TEST: accounts_machines 4
 a_witness_publishes_by_name() {
 	four_machines

@@ -163,25 +163,43 @@ static void assert_acl_users(struct world *w, uint32_t first, uint32_t second)
 	record_done(&r);
 }
 
+static int send_draft_step(struct world *w, uint64_t lease, struct draft_step step)
+{
+	struct writer value = {0};
+
+	draft_step_encode(&value, &step);
+	const int error = submit(w, &(struct command){.type = COMMAND_DRAFT,
+						      .lease.id = lease,
+						      .value = span_of_writer(&value),
+						      .space.room = UINT64_MAX});
+	writer_free(&w->last_outcome.result.reply);
+	writer_free(&value);
+	return error;
+}
+
 static int roll_back(struct world *w, const char *key, uint64_t revision)
 {
-	const struct draft_step steps[] = {
-		{.verb = DRAFT_ROLLBACK, .path = text(key), .revision = revision},
-		{.verb = DRAFT_COMMIT}};
+	const struct draft_step begin = {
+		.verb = DRAFT_ROLLBACK, .path = text(key), .revision = revision};
 	const uint64_t lease = w->index + 1;
-	int error = 0;
+	const int error = send_draft_step(w, lease, begin);
 
-	for (size_t i = 0; i < 2 && !error; i++) {
-		struct writer value = {0};
-		draft_step_encode(&value, &steps[i]);
-		error = submit(w, &(struct command){.type = COMMAND_DRAFT,
-						    .lease.id = lease,
-						    .value = span_of_writer(&value),
-						    .space.room = UINT64_MAX});
-		writer_free(&w->last_outcome.result.reply);
-		writer_free(&value);
-	}
-	return error;
+	return error ? error : send_draft_step(w, lease, (struct draft_step){.verb = DRAFT_COMMIT});
+}
+
+/* The draft may get numbers, which would count as cluster IDs at its commit. */
+static void a_draft_that_overtakes_the_start_holds_it_back(void **state)
+{
+	struct world *w = *state;
+
+	create_on(w, "n1", "f", 0);
+	const struct draft_step begin = {
+		.verb = DRAFT_ROLLBACK, .path = text("f"), .revision = mvcc_revision(w->m)};
+	assert_int_equal(send_draft_step(w, /*lease=*/7, begin), 0);
+	assert_int_equal(send_steps(w, ACCOUNT_MEMBER, /*members=*/2), -EINPROGRESS);
+	assert_int_equal(send_draft_step(w, /*lease=*/7, (struct draft_step){.verb = DRAFT_COMMIT}),
+			 0);
+	assert_int_equal(send_steps(w, ACCOUNT_MEMBER, /*members=*/2), 0);
 }
 
 static void binding_makes_no_revision_and_survives_a_restart(void **state)
@@ -510,6 +528,7 @@ int main(void)
 		TEST(the_last_record_before_the_start_counts),
 		TEST(a_mirror_waits_for_the_last_converted_revision),
 		TEST(equal_numbers_make_no_revision_and_no_mirror_wait),
+		TEST(a_draft_that_overtakes_the_start_holds_it_back),
 		TEST(invalid_lists_are_refused),
 		TEST(nameless_and_unbound_ids_get_no_named_files),
 		TEST(numbers_are_kept_apart_once_names_are_bound),
