@@ -49,6 +49,7 @@ static void start_store(void)
 					    .election_ms = 100,
 					    .max_file = 8u << 20,
 					    .quota = 1u << 30,
+					    .witness = true, /* It has no mount. */
 					    .secret = secret};
 	int rc = store_open(&config, &store, &why);
 	if (rc)
