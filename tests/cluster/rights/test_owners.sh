@@ -160,7 +160,7 @@ a_member_that_starts_with_names_waits_for_the_others_accounts() {
 files_of_root_alone_do_not_wait_for_a_missing_member() {
 	four_machines
 	members_up owners=numbers
-	at a sh -ec 'chmod 1777 a; mkdir a/etc; echo root >a/etc/motd'
+	at a sh -ec 'chmod 1777 a; mkdir a/etc; echo root >a/etc/motd; sync a/etc/motd'
 	stop a b c
 	start a
 	start b
