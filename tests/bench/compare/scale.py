@@ -248,7 +248,8 @@ def erasure(_):
     leak = "a password that has leaked"
 
     def is_stored(node):
-        return subprocess.call(["grep", "-rqsF", leak, node.data]) == 0
+        """A file that vanishes during the search is an error of grep, and proves nothing."""
+        return subprocess.call(["grep", "-rqsF", leak, node.data]) != 1
 
     for name, grow, count in GROWN[:2]:
         with Cluster(BUILD, size=1, node_class=ApiNode) as cluster:
