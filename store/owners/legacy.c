@@ -76,6 +76,7 @@ bool legacy_has_any(const struct record *r, const struct id_set *ids)
 
 struct survey {
 	struct mvcc *m;
+	uint32_t records;
 	bool found; /* True if a record has an ID that can be translated, or is unreadable. */
 };
 
@@ -84,6 +85,7 @@ static void survey_record(void *ctx, const struct mvcc_event *e)
 	struct survey *s = ctx;
 	struct record r = {0};
 
+	s->records++;
 	if (s->found || e->type != MVCC_EVENT_PUT)
 		return;
 	s->found = mvcc_get_stored(s->m, e->rev, &r) != 0;
@@ -100,9 +102,13 @@ bool legacy_is_absent(struct mvcc *m)
 
 	if (revision <= 1) /* The root directory belongs to the user of the first daemon. */
 		return true;
-	return revision <= FIRST_RECORDS_MAX &&
-	       mvcc_records(m, &from, FIRST_RECORDS_MAX, survey_record, &s) == 0 && !s.found &&
-	       from.main > revision;
+	if (revision > FIRST_RECORDS_MAX)
+		return false;
+	/* A batch also ends where the write buffers begin. */
+	while (from.main <= revision && s.records <= FIRST_RECORDS_MAX)
+		if (mvcc_records(m, &from, FIRST_RECORDS_MAX, survey_record, &s) != 0 || s.found)
+			return false;
+	return s.records <= FIRST_RECORDS_MAX;
 }
 
 /* The order counts, because a conversion can swap two entries of an ACL. */

@@ -202,6 +202,19 @@ static void a_draft_that_overtakes_the_start_holds_it_back(void **state)
 	assert_int_equal(send_steps(w, ACCOUNT_MEMBER, /*members=*/2), 0);
 }
 
+/* Half of the history is in LMDB, and half in the write buffer. */
+static void the_search_for_numbers_covers_stored_and_buffered_records(void **state)
+{
+	struct world *w = *state;
+
+	create_on(w, "n1", "stored", 0);
+	assert_int_equal(mvcc_flush(w->m), 0);
+	create_on(w, "n1", "buffered", 0);
+	assert_true(legacy_is_absent(w->m));
+	chown_on(w, "n1", "buffered", 1000);
+	assert_false(legacy_is_absent(w->m));
+}
+
 static void binding_makes_no_revision_and_survives_a_restart(void **state)
 {
 	struct world *w = *state;
@@ -529,6 +542,7 @@ int main(void)
 		TEST(a_mirror_waits_for_the_last_converted_revision),
 		TEST(equal_numbers_make_no_revision_and_no_mirror_wait),
 		TEST(a_draft_that_overtakes_the_start_holds_it_back),
+		TEST(the_search_for_numbers_covers_stored_and_buffered_records),
 		TEST(invalid_lists_are_refused),
 		TEST(nameless_and_unbound_ids_get_no_named_files),
 		TEST(numbers_are_kept_apart_once_names_are_bound),
