@@ -6,6 +6,7 @@
 #include "base/thread.h"
 #include "fs/owners/internal.h"
 #include "fs/owners/witness.h"
+#include "store/owners/legacy.h"
 #include "store/owners/passwd.h"
 
 #include <errno.h>
@@ -71,6 +72,17 @@ static int refresh(struct fs *fs)
 	return error ? error : owners_update(fs);
 }
 
+/* A node that has not served yet must not begin to go by numbers only because it has no quorum. If
+ * its reads need one anyway, it stays closed, and later waits for the others' records. */
+static bool stays_closed(struct fs *fs)
+{
+	const struct owners *o = fs->owners;
+
+	return o->state == OWNERS_CLOSED && o->table && !o->table->start && owners_may_start(fs) &&
+	       fs->config.linearizable && !fs->settings->degraded_serial &&
+	       !legacy_is_absent(fs->mvcc);
+}
+
 /* Lets the queued requests proceed, wait or fail, according to the result of `refresh`. */
 static void serve_queue(struct fs *fs, int error)
 {
@@ -90,6 +102,8 @@ static void serve_queue(struct fs *fs, int error)
 	o->logged_error = error;
 	if (!error)
 		owners_enter(fs, OWNERS_CURRENT, 0);
+	else if (is_silent && stays_closed(fs))
+		owners_enter(fs, OWNERS_CLOSED, -ETIMEDOUT);
 	else
 		owners_enter(fs, o->table && !o->mixed_ns ? OWNERS_BINDING : OWNERS_CLOSED,
 			     error == -ETIMEDOUT ? error : -EIO);

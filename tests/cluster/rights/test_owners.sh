@@ -155,6 +155,29 @@ a_member_that_starts_with_names_waits_for_the_others_accounts() {
 	expect_output ann as b bob cat b/shared
 }
 
+# eve's first read that finds a quorum comes before the others have noticed that c wants names.
+# TEST: accounts_machines 4
+a_member_that_starts_without_a_quorum_waits_for_them_too() {
+	four_machines
+	members_up owners=numbers
+	at a chmod 1777 a
+	private a ann shared
+	serving c
+	stop c
+	kill -STOP $(cat daemon.a daemon.b)
+	start c
+	eventually at c test -e c/@status
+	expect_failure 1 'timed out' as c eve cat c/shared
+	as c eve sh -c 'while [ ! -e done ]; do cat c/shared; done' >got 2>/dev/null &
+	reader=$!
+	kill -CONT $(cat daemon.a daemon.b)
+	eventually goes_by_names c
+	touch done
+	wait $reader || :
+	[ ! -s got ] || wrong "eve has read ann's file"
+	refused c eve shared
+}
+
 # This is the state of a new cluster in which root's first changes have overtaken the start.
 # TEST: accounts_machines 4
 files_of_root_alone_do_not_wait_for_a_missing_member() {
