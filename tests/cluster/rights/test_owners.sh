@@ -168,11 +168,11 @@ a_member_that_starts_without_a_quorum_waits_for_them_too() {
 	start c
 	eventually at c test -e c/@status
 	expect_failure 1 'timed out' as c eve cat c/shared
-	as c eve sh -c 'while [ ! -e done ]; do cat c/shared; done' >got 2>/dev/null &
+	as c eve sh -c 'while [ ! -e finished ]; do cat c/shared; done' >got 2>/dev/null &
 	reader=$!
 	kill -CONT $(cat daemon.a daemon.b)
 	eventually goes_by_names c
-	touch done
+	touch finished
 	wait $reader || :
 	[ ! -s got ] || wrong "eve has read ann's file"
 	refused c eve shared
