@@ -173,13 +173,15 @@ void plan_commit_owners(struct plan *p)
 		accounts_store_member(p->m, p->recording->key2, p->recording->value);
 }
 
-/* A publish that began before the conversion has its IDs from that time too. */
+/* A publish that began before a conversion has its IDs from that time too. If no file has been
+ * converted, its listing still holds, and tallyctl has checked its own map (ids_confirm). */
 static int check_wanted(struct swap *s, const struct wanted *w, const struct accounts *table)
 {
 	const uint64_t settled = table->settled;
 	struct record r = {0};
 
-	if (w->revision >= settled || swap_leaves(s, w))
+	if (w->revision >= settled || swap_leaves(s, w) ||
+	    (!s->draft->restores && settled == table->start))
 		return 0;
 	int err = swap_record(s, w, &r);
 	if (err == 0 && legacy_has_any(&r, &table->disputed))
