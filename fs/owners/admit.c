@@ -51,8 +51,8 @@ static enum owners_state waits_from(const struct fs *fs, const struct fuse_in_he
 	case FUSE_OPENDIR:
 		return in->uid ? OWNERS_READING : OWNERS_CURRENT;
 	case FUSE_LOOKUP:
-		if (name[0] == fs->config.rev_mark &&
-		    in->uid == 0) /* @status must always answer. */
+		/* Root reads stored revisions without a quorum. */
+		if (name[0] == fs->config.rev_mark && in->uid == 0)
 			return OWNERS_CURRENT;
 		return in->uid && !ids_has_user(in->uid) ? OWNERS_READING : OWNERS_CLOSED;
 	case FUSE_UNLINK:
@@ -87,6 +87,17 @@ bool owners_are_unsettled(struct fs *fs)
 {
 	return (fs->owners->follows_table && owners_table_changed(fs)) ||
 	       fs->owners->state == OWNERS_CLOSED;
+}
+
+/* @status, @members and @metrics show no owners, and must answer everybody without a quorum. */
+static bool is_for_status_file(struct fs *fs, const struct fuse_in_header *in)
+{
+	const struct inode *n = in->opcode == FUSE_OPEN ? inode_of(fs, in->nodeid) : NULL;
+	enum path_shape shape = n && n->kind == INODE_CONTROL ? n->virt.shape : PATH_PLAIN;
+
+	if (in->opcode == FUSE_LOOKUP && in->nodeid == FUSE_ROOT_ID)
+		shape = path_parse((const char *)(in + 1), IN_ROOT, fs->config.rev_mark).shape;
+	return shape == PATH_STATUS || shape == PATH_MEMBERS || shape == PATH_METRICS;
 }
 
 /* The thread raises the state before it forgets a change, so the state is tested last. */
@@ -140,7 +151,7 @@ enum admittance owners_admit(struct fs *fs, const struct fuse_buf *request, owne
 
 	if (retry_error == -EINTR)
 		return refuse(fs, in, -EINTR);
-	if (!must_wait(fs, in)) {
+	if (!must_wait(fs, in) || is_for_status_file(fs, in)) {
 		translate(request);
 		return ADMITTED;
 	}

@@ -6,7 +6,6 @@
 #include "base/thread.h"
 #include "fs/owners/internal.h"
 #include "fs/owners/witness.h"
-#include "store/owners/legacy.h"
 #include "store/owners/passwd.h"
 
 #include <errno.h>
@@ -79,8 +78,7 @@ static bool stays_closed(struct fs *fs)
 	const struct owners *o = fs->owners;
 
 	return o->state == OWNERS_CLOSED && o->table && !o->table->start && owners_may_start(fs) &&
-	       fs->config.linearizable && !fs->settings->degraded_serial &&
-	       !legacy_is_absent(fs->mvcc);
+	       fs->config.linearizable && !fs->settings->degraded_serial;
 }
 
 /* Lets the queued requests proceed, wait or fail, according to the result of `refresh`. */

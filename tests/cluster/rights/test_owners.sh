@@ -155,19 +155,20 @@ a_member_that_starts_with_names_waits_for_the_others_accounts() {
 	expect_output ann as b bob cat b/shared
 }
 
-# eve's first read that finds a quorum comes before the others have noticed that c wants names.
+# eve's first read that finds a quorum comes before the others have noticed that c wants names. c's
+# own history has no numbers yet.
 # TEST: accounts_machines 4
 a_member_that_starts_without_a_quorum_waits_for_them_too() {
 	four_machines
 	members_up owners=numbers
 	at a chmod 1777 a
-	private a ann shared
-	serving c
 	stop c
+	private a ann shared
 	kill -STOP $(cat daemon.a daemon.b)
 	start c
 	eventually at c test -e c/@status
 	expect_failure 1 'timed out' as c eve cat c/shared
+	as c eve cat c/@status c/@members c/@metrics >/dev/null
 	as c eve sh -c 'while [ ! -e finished ]; do cat c/shared; done' >got 2>/dev/null &
 	reader=$!
 	kill -CONT $(cat daemon.a daemon.b)
@@ -253,6 +254,24 @@ the_first_publishes_of_a_new_cluster_go_by_name() {
 			refused $one bob $tree/f
 		done
 	done
+}
+
+# A new cluster's first publish can list the tree before root's first changes and the start.
+# TEST: accounts_machines 4
+a_publish_may_be_older_than_a_start_that_converts_nothing() {
+	four_machines
+	members_up owners=numbers
+	at a mkdir a/tree
+	listed=$(at a sed -n 's/^revision: //p' a/@status)
+	at a mkdir a/other
+	stop a b c
+	members_up
+	eventually goes_by_names b
+	mkdir -m 755 tree
+	at b sh -ec 'umask 077; echo bob >tree/f; chown bob:bob tree/f'
+	ctl_at b publish tree --to tree --if-unchanged $listed >said 2>&1 || wrong "$(cat said)"
+	expect_output bob as a bob cat a/tree/f
+	refused a ann tree/f
 }
 
 # The cluster starts to go by names while the publish waits for an answer to its question.
