@@ -10,7 +10,9 @@ cd "$(dirname "$0")/../.." || exit 2
 [ "$(id -u)" = 0 ] || { echo "make check-platforms needs root"; exit 2; }
 work=$(mktemp -d "${TMPDIR:-/tmp}/tally-platforms.XXXXXX")
 logs=$(mktemp -d "${TMPDIR:-/tmp}/tally-platforms-failed.XXXXXX")
-trap 'rm -rf --one-file-system "$work"; rmdir --ignore-fail-on-non-empty "$logs"' EXIT
+# The mixed cluster leaves its mount points immutable.
+trap 'chattr -f -i "$work"/*/etc/shared; rm -rf --one-file-system "$work"
+	rmdir --ignore-fail-on-non-empty "$logs"' EXIT
 trap 'exit 130' INT TERM
 passed=0 failed=0 suites=()
 
