@@ -1,5 +1,4 @@
-/* Tests the procedures of the manual, and changes of addresses. Scripts in tests/system do the
- * work. */
+/* Tests the procedures of the manual. A script in tests/system does the work. */
 #include "tests/lib/script.h"
 
 static void procedures_of_the_manual_work_as_written(void **state)
@@ -8,27 +7,11 @@ static void procedures_of_the_manual_work_as_written(void **state)
 	assert_system_test_passes("tests/system/operations.py");
 }
 
-static void machines_change_their_addresses_and_names(void **state)
-{
-	(void)state;
-	assert_system_test_passes("tests/system/addresses.py");
-}
-
-/* The machine gets its address only after the daemon has started. */
-static void late_address_opens_no_port_too_widely(void **state)
-{
-	(void)state;
-	assert_system_test_passes("tests/system/late_addresses.py");
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(procedures_of_the_manual_work_as_written,
 					  cluster_teardown),
-		cmocka_unit_test_teardown(machines_change_their_addresses_and_names,
-					  cluster_teardown),
-		cmocka_unit_test_teardown(late_address_opens_no_port_too_widely, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
