@@ -19,6 +19,8 @@ export TEST_SCALE=10 TEST_TIMEOUT=600
 # Sanitized programs work more than others, so fewer run side by side. The extra job makes up for
 # the programs that only wait for timeouts.
 export JOBS="${JOBS:-$((2 * $(nproc) + 1))}"
+# This one starts tallyctl very often, and the address sanitizer makes each start slow.
+[ "$kind" = thread ] || export ALONE=cluster/daemon/test_manuals
 # The thread sanitizer makes some code 20 times slower. These three then need all processors.
 if [ "$kind" = thread ]; then
 	export ALONE="cluster/etcd/test_etcd_move_in cluster/etcd/test_etcd_server"

@@ -106,19 +106,22 @@ expect_row() {
 }
 COMMANDS='publish publish-to edit undo rollback'
 
-# Machine 2 rejects "bad", which only a command that waits can notice. Then the service of machine 3
-# is stopped, which fails only an explicit --wait.
+# Machine 2 rejects "bad", which only a command that waits can notice.
 # TEST: cluster_up 3 timeout=30s
 status_says_whether_a_change_is_committed_and_in_effect() {
 	set_up_app
-	expect_row 0 1 fine
-	expect_said '^Revision [0-9]* is installed on n1, n2 and n3 (no service was reloaded).$'
 	expect_row 4 1 bad
 	expect_said 'n2: .*test failed'
 	expect_row 0 1 bad --no-wait
 	expect_row 2 0 fine --wait --no-wait
 	COMMANDS='publish publish-to undo rollback' expect_row 0 0 fine --dry-run
+}
 
+# TEST: cluster_up 3 timeout=30s
+a_stopped_service_fails_only_an_explicit_wait() {
+	set_up_app
+	expect_row 0 1 fine
+	expect_said '^Revision [0-9]* is installed on n1, n2 and n3 (no service was reloaded).$'
 	kill ${services##* }
 	wait ${services##* } || :
 	expect_row 0 1 fine
