@@ -21,10 +21,10 @@ export TEST_SCALE=10 TEST_TIMEOUT=600
 export JOBS="${JOBS:-$((2 * $(nproc) + 1))}"
 # This one starts tallyctl very often, and the address sanitizer makes each start slow.
 [ "$kind" = thread ] || export ALONE=cluster/daemon/test_manuals
-# The thread sanitizer makes some code 20 times slower. These three then need all processors.
+# The thread sanitizer makes some code 20 times slower. These four then need all processors.
 if [ "$kind" = thread ]; then
 	export ALONE="cluster/etcd/test_etcd_move_in cluster/etcd/test_etcd_server"
-	ALONE="$ALONE cluster/recovery/test_recovery"
+	ALONE="$ALONE cluster/recovery/test_recovery cluster/replication/test_damage"
 	TEST_TIMEOUT=1200
 fi
 
