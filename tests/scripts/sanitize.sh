@@ -18,7 +18,7 @@ export TSAN_OPTIONS="suppressions=$lib/tsan.supp:halt_on_error=0:second_deadlock
 export TEST_SCALE=10 TEST_TIMEOUT=600
 # Sanitized programs work more than others, so fewer run side by side. The extra job makes up for
 # the programs that only wait for timeouts.
-export JOBS="${JOBS:-$((2 * $(nproc) + 1))}"
+export JOBS="${JOBS:-$(($(nproc) + 1))}"
 # This one starts tallyctl very often, and the address sanitizer makes each start slow.
 [ "$kind" = thread ] || export ALONE=cluster/daemon/test_manuals
 # The thread sanitizer makes some code 20 times slower. These four then need all processors.
