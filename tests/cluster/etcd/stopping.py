@@ -1,4 +1,5 @@
 """stopping.py cancels|writers URL...: gRPC clients that cancel calls, or whose servers stop."""
+import contextlib
 import itertools
 import os
 import socket
@@ -30,9 +31,11 @@ class Client:
         """Returns True after an answer, or False if GOAWAY says that the call was not begun."""
         self.stream += 2
         headers = (b":path", b"/etcdserverpb." + method), (b"content-type", b"application/grpc")
-        self.send(HEADERS, END_HEADERS, self.stream,
-                  b"".join(bytes([0, len(k)]) + k + bytes([len(v)]) + v for k, v in headers))
-        self.send(DATA, flags, self.stream, struct.pack(">BI", 0, len(message)) + message)
+        # If the server has closed an idle connection, its GOAWAY is still waiting to be read.
+        with contextlib.suppress(BrokenPipeError):
+            self.send(HEADERS, END_HEADERS, self.stream,
+                      b"".join(bytes([0, len(k)]) + k + bytes([len(v)]) + v for k, v in headers))
+            self.send(DATA, flags, self.stream, struct.pack(">BI", 0, len(message)) + message)
         while self.last is None or self.stream <= self.last:
             size, kind, got, stream = struct.unpack(">IBBI", b"\0" + self.reader.read(9))
             body = self.reader.read(size)
@@ -70,7 +73,8 @@ def write(number, stored, unknown):
             except (OSError, struct.error, AssertionError) as error:
                 unknown.append((key, error))
                 break
-            time.sleep(0.01)
+            # A stopping member closes the connections of the slow writers while they pause.
+            time.sleep(0.01 if number % 8 else 0.5)
         client.socket.close()
         client.reader.close()
 
