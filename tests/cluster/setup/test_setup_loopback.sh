@@ -130,6 +130,7 @@ a_new_consistency_keeps_the_mount_and_is_in_effect_when_init_returns() {
 	exec 3>a/shared/lock
 	flock 3
 	echo text >a/shared/f
+	sync a/shared/f # The kernel caches no name of a held save.
 	began=$(date +%s)
 	stat a/shared/f >/dev/null
 	quietly set_up a init -o consistency=linearizable 3>&-
@@ -301,6 +302,7 @@ setting_an_option_succeeds_without_a_quorum() {
 	quietly set_up b join $(printed_token)
 	eventually members_are 'a voter b voter'
 	echo on >b/shared/flag
+	sync b/shared/flag # A held save needs a quorum to be published.
 	kill $(cut -d' ' -f1 a/data/lock)
 	flock a/data/lock true
 	for words in 'now uses' 'already uses'; do
