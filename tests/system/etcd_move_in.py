@@ -221,6 +221,9 @@ def damage():
 def limits():
     path = as_file(database([put(2 + i, b"a", os.urandom(100000), 0, 2, i + 1) for i in range(80)]))
     refused(path, "give --quota 1G", "--quota", "4M")
+    data = new_path()
+    run(CTL, "snapshot", "restore", path, data, "--etcd-root", "etcd", "--quota", "1G")
+    assert start_tallyfs(BUILD, data, "quota=1G").revision() == 81
     refused(path, "cannot store", preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE,
                                                                         (2**20, 2**20)))
     for size, words in ("4m", "No space left"), ("11m", "too little of the disk"):

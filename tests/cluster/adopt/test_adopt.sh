@@ -79,6 +79,23 @@ recipe_that_cannot_apply_changes_nothing() {
 	expect_output '[]' on1 adopt --json
 }
 
+# Both machines use the only node, so ctl2 is redefined.
+# TEST: cluster_up 1 timeout=30s,writeback_idle=0
+local_recipe_none_runs_no_commands_on_this_machine() {
+	ctl2() { ctl1 "$@"; }
+	echo one >app1
+	quietly on1 adopt app1 --name app --test "touch $PWD/tested" -- touch $PWD/reloaded
+	quietly on2 adopt app2 --name app --yes
+	quietly on2 adopt app2 --local --recipe none
+	rm -f tested reloaded
+	echo two >$m1/app
+	quietly on2 pull app2
+	expect_output two cat app2
+	expect_output '' find . -maxdepth 1 -name tested -o -name reloaded
+	quietly on1 pull app1
+	expect_words 'reloaded tested' ls reloaded tested
+}
+
 # $guard must fail if the loaded rules have a table or chain that conf and its includes do not
 # define. Each row has the expected status, and the family, table and chain that the fake nft lists.
 # TEST: cluster_up 1 timeout=30s,writeback_idle=0

@@ -126,6 +126,25 @@ files_follow_names_on_members_and_mirrors() {
 }
 
 # TEST: accounts_machines 4
+chown_gives_a_renamed_account_its_files_again() {
+	four_machines
+	accounts b
+	accounts c
+	members_up
+	at a chmod 1777 a
+	private a ann ann
+	private a bob bob
+	accounts a anna=1000 bob=1001
+	refused a anna ann
+	expect_output 2102001000 at a stat -c %u a/ann
+	at a chown -R --from=2102001000 anna a
+	expect_output ann as a anna cat a/ann
+	refused a anna bob
+	accounts b anna=1005
+	expect_output ann as b anna cat b/ann
+}
+
+# TEST: accounts_machines 4
 members_that_disagree_about_numbers_expose_nothing() {
 	four_machines
 	start a owners=numbers
