@@ -331,6 +331,15 @@ def start_and_stop_and_logs():
     assert "n1: " in follow("Logs")
 
 
+def unmount_by_hand():
+    n[2].run("umount /etc/shared; flock /var/lib/tallyfs/lock true")
+    n[2].run(f"! {MOUNTED} && systemctl restart tallyfs@shared")
+    # The keeper holds the mount, and would let a plain umount wait for the next daemon.
+    n[2].run(f"systemctl stop tallyfs@shared; {MOUNTED}; timeout 20 umount -c /etc/shared")
+    n[2].run(f"! {MOUNTED} && systemctl start tallyfs@shared")
+    share(1, 2, 3)
+
+
 def find_a_fault():
     n[1].until(take("Find a fault", 0)[1])
     n[2].run("systemctl stop tallyfs-keeper@shared; chattr -i /etc/shared; "
@@ -419,6 +428,54 @@ def monitoring():
     for i in n:
         n[1].until(f"curl -fsS http://10.0.0.{i}:7702/readyz")
         assert f'tallyfs_info{{name="n{i}"' in n[1].run(f"curl -fsS http://10.0.0.{i}:7702/metrics")
+
+
+def mail_from_a_timer():
+    """Only real systemd can show this. A script stands in for mail(1)."""
+    if not args.tree:
+        return
+    for name, text in re.findall(r"^# (/etc/\S+)\n(.*?\n)(?=\n|```)",
+                                 section("monitor", "Mail from a timer"), re.M | re.S):
+        n[2].file(name).write_text(text)
+    n[2].file("/usr/local/bin/mail").write_text('#!/bin/sh\n{ echo "$@"; cat; } >>/run/mail\n')
+    n[2].run("chmod +x /usr/local/bin/mail; systemctl enable --now tallyfs-check.timer")
+    n[2].run("systemctl show -P NextElapseUSecRealtime tallyfs-check.timer | grep ':00:00'")
+    n[2].run("systemctl disable --now tallyfs-check.timer")
+    n[2].until("tallyctl status; tallyctl doctor")
+    n[2].run(": >/run/mail; systemctl start tallyfs-check")
+    n[2].prints("cat /run/mail", "")
+    n[3].run("systemctl stop tallyfs@shared")
+    n[2].until("! tallyctl status")
+    mail = n[2].run("systemctl start tallyfs-check; cat /run/mail")
+    for words in "-s n2: tallyctl status root\n", "-s n2: tallyctl doctor root\n", "n3":
+        assert words in mail, mail
+    n[3].run("systemctl start tallyfs@shared")
+    share(1, 2, 3)
+
+
+def the_longest_path_of_a_copy():
+    """Only real systemd can show this."""
+    if not args.tree:
+        return
+    longest = "/srv/" + "x" * 223
+    n[2].prints(f"systemd-escape --path {longest} | wc -L", "227")
+    n[2].run(f"echo one | tee {longest} >{longest}x; tallyctl adopt {longest} --name longest")
+    n[2].fails(f"tallyctl adopt {longest}x --name longer", "too long for systemd")
+    n[1].run("echo two >/etc/shared/longest")
+    n[2].until(f"grep -x two {longest}")
+    n[2].run(f"tallyctl unadopt {longest}; rm /etc/shared/longest")
+
+
+def a_runaway_writer():
+    """Only real systemd can show this."""
+    if not args.tree:
+        return
+    n[2].run("systemd-run --unit runaway sh -c 'while :; do date +%N >/etc/shared/runaway; done'")
+    n[1].until("tallyctl log --since 1m | grep 'n2 .*root .*runaway'")
+    n[2].run("systemctl freeze runaway")
+    n[2].prints("systemctl show -P FreezerState runaway", "frozen")
+    share(1, 2, 3)
+    n[2].run("systemctl thaw runaway; systemctl stop runaway; rm /etc/shared/runaway")
 
 
 def change_the_key():
@@ -534,6 +591,42 @@ def lost_disk():
     share(1, 2, 3)
     voters(1, 2, 3)
     assert status(2, "id") != old
+
+
+def a_data_disk_that_was_not_mounted():
+    """A bind mount stands in for n2's disk."""
+    stop, data = "systemctl stop tallyfs-keeper@shared; ", "/var/lib/tallyfs"
+    mount = f"mount --bind /var/lib/disk {data}; "
+    # The stand-in for systemctl leaves this socket behind if the node was never ready.
+    halt = stop + "rm -f /run/tallyfs@shared.notify; "
+    old = status(2, "id")
+    n[2].run(f"{stop} mv {data} /var/lib/disk; mkdir -m 700 {data}; chattr +i {data}")
+    n[2].fails(f"tallyfs {data} -o nomount", "not permitted")
+    n[2].run(f"chattr -i {data}")
+
+    # While the others are down, nobody admits the empty node.
+    for i in 1, 3:
+        n[i].run("systemctl stop tallyfs@shared")
+    n[2].run("systemctl start --no-block tallyfs@shared")
+    n[2].until(f"[ -S {data}/ctl ]")
+    n[2].run(halt + mount)
+    for i in n:
+        n[i].run("systemctl start --no-block tallyfs@shared")
+    n[2].until(MOUNTED)
+    voters(1, 2, 3)
+    share(1, 2, 3)
+    assert status(2, "id") == old
+
+    # Once the leader has admitted it, the data on the disk is obsolete.
+    n[2].run(f"{stop} umount {data}; rm -r {data}; systemctl start tallyfs@shared")
+    voters(1, 2, 3)
+    assert status(2, "id") != old
+    n[2].run(f"{stop} {mount} systemctl start --no-block tallyfs@shared")
+    n[2].until("{ tallyctl status || :; } | grep '^n2: removed from the cluster'")
+    n[2].run(f"{halt} umount {data}; rm -r {data}")
+    follow("A lost disk", 0)
+    voters(1, 2, 3)
+    share(1, 2, 3)
 
 
 def lost_disk_of_the_first_machine():
@@ -777,11 +870,13 @@ isolate(args.work)
 if not args.tree:
     install(args.work, args.build)
 try:
-    for step in (the_readme, tutorial, check_the_units, start_and_stop_and_logs, find_a_fault,
-                 guard_the_mount_point, kill_below_a_process_in_the_mount,
-                 services_follow_the_mount, a_dead_mount_of_another_type_stays, monitoring,
-                 change_the_key, lost_disk, lost_disk_of_the_first_machine, delete_history, back_up,
-                 restore, lost_majority, replace_a_machine, purge_spares_shared_files, uninstall,
+    for step in (the_readme, tutorial, check_the_units, start_and_stop_and_logs, unmount_by_hand,
+                 find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
+                 services_follow_the_mount, a_dead_mount_of_another_type_stays, mail_from_a_timer,
+                 the_longest_path_of_a_copy, a_runaway_writer, monitoring, change_the_key,
+                 lost_disk, a_data_disk_that_was_not_mounted, lost_disk_of_the_first_machine,
+                 delete_history, back_up, restore, lost_majority, replace_a_machine,
+                 purge_spares_shared_files, uninstall,
                  set_up_with_a_witness_and_leave, a_fleet, change_the_key_of_mirrors, databases,
                  change_addresses, set_up_by_hand, restore_by_hand, lost_majority_by_hand, grow,
                  upgrade, mount_from_fstab, replace_a_machine_by_hand, a_witness_by_hand,
