@@ -342,6 +342,21 @@ static void refuse_after_expiry(struct request *rq, int error)
 	request_resume(rq, names == NAMES_MISSING ? -ENOENT : error);
 }
 
+/* Returns whether the request may begin a system call. One that changes a name follows its LOOKUP.
+ * The kernel can also repeat the last LOOKUP of a retry, before the request for the refused file.
+ * That is only a guess, so a linearizable mount rather risks a second ESTALE. */
+static bool may_begin_call(const struct request *rq)
+{
+	struct fs *fs = rq->fs;
+	const int64_t limit_ns = IN_FLIGHT_NS + request_age_ns(rq);
+
+	if (!is_lookup(rq))
+		return !rq->name;
+	return fs->config.linearizable || !retry_refused_file(fs, rq->pid, limit_ns, NULL) ||
+	       !retry_may_repeat_lookup(fs, rq->pid, inode_name_hash(rq->inode, rq->name),
+					limit_ns);
+}
+
 /* Resumes the request unless it may have used a stale name; then it first waits for the expiry. */
 static void check_or_await_expiry(struct request *rq, int error)
 {
@@ -349,8 +364,7 @@ static void check_or_await_expiry(struct request *rq, int error)
 	const bool is_retry = retry_is_walking(fs, rq->pid, IN_FLIGHT_NS + request_age_ns(rq));
 	struct refusal refused = retry_advance(fs, rq->pid);
 
-	/* A request that changes a name follows its LOOKUP. Any other can begin a call. */
-	if (is_lookup(rq) || !rq->name)
+	if (may_begin_call(rq))
 		retry_note_call(fs, rq->pid);
 	struct inode *stale = error ? NULL : find_any_stale(rq);
 	/* The kernel repeats a refused LOOKUP before it restarts the call, so refuse that too. */

@@ -59,6 +59,14 @@ static void a_late_reply_does_not_renew_an_outdated_name(void **state)
 	assert_true(orders_play(/*seed=*/926, &(struct totals){0}));
 }
 
+/* In one order of this seed, a file is replaced during a setxattr(2). The kernel repeats the last
+ * LOOKUP of its retry, and the directory moves just before that. */
+static void a_repeated_lookup_causes_no_second_estale(void **state)
+{
+	(void)state;
+	assert_true(orders_play(/*seed=*/812, &(struct totals){0}));
+}
+
 /* The checksum covers a seed's whole trace. It must be equal for two runs of one seed, and differ
  * from the seed before. */
 static void a_seed_repeats_its_orders_exactly(void **state)
@@ -162,6 +170,7 @@ int main(void)
 		cmocka_unit_test(a_slow_rename_avoids_a_directory_that_has_moved),
 		cmocka_unit_test(a_repeated_open_reads_the_version_that_it_has_found),
 		cmocka_unit_test(a_late_reply_does_not_renew_an_outdated_name),
+		cmocka_unit_test(a_repeated_lookup_causes_no_second_estale),
 		cmocka_unit_test(a_seed_repeats_its_orders_exactly),
 		cmocka_unit_test(an_open_survives_two_changes),
 		cmocka_unit_test(a_link_survives_two_changes),
