@@ -85,6 +85,17 @@ static uint64_t node_id(int fd, const char *name)
 	return id;
 }
 
+/* Below a directory that has just moved, a LOOKUP alone can yield a temporary inode. An open gets
+ * ESTALE for that, and its retry finds the inode that programs use. */
+static uint64_t opened_node_id(const char *name)
+{
+	int fd = must_open(name, O_RDONLY);
+	uint64_t id = node_id(fd, "");
+
+	assert_int_equal(close(fd), 0);
+	return id;
+}
+
 /* Writes between two closes of duplicates, as a shell does. The cluster then holds the save, but
  * does not show it. */
 static void write_and_hold(int fd, const char *text)
@@ -128,8 +139,7 @@ static void assert_inodes_survive_changes_by(int node)
 		dir_names(dir, names, sizeof(names));
 		for (int i = USES; i-- > 0;) {
 			const char *name = path("%s/%d", dir, i);
-			if (node_id(AT_FDCWD, name) != node_id(files[i], "") ||
-			    !file_is(name, "new"))
+			if (opened_node_id(name) != node_id(files[i], "") || !file_is(name, "new"))
 				cluster_fail("%s is split after `%s`", name, changes[c].script);
 		}
 	}
