@@ -622,7 +622,8 @@ def a_data_disk_that_was_not_mounted():
     voters(1, 2, 3)
     assert status(2, "id") != old
     n[2].run(f"{stop} {mount} systemctl start --no-block tallyfs@shared")
-    n[2].until("{ tallyctl status || :; } | grep '^n2: removed from the cluster'")
+    # The node may learn of its removal first, or of its later start, which makes it rejoin.
+    n[2].until("journalctl -t tallyfs | grep -E 'removed from the cluster|went back to older data'")
     n[2].run(f"{halt} umount {data}; rm -r {data}")
     follow("A lost disk", 0)
     voters(1, 2, 3)
