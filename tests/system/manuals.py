@@ -173,6 +173,8 @@ def check_search():
          True)
     same("the best topic for setup", first_line("setup"),
          "tallyctl help set-up-cluster: Set up a cluster")
+    same('help ACL finds the word, and not "a cluster"',
+         find("owners|set-up-cluster", run("tallyctl", "help", "ACL").stdout), {"owners"})
     for word, topic in ("discovery", "ephemeral-files"), ("Consul", "programs"), ("sqlite", "data"):
         same(f"help {word} finds {topic}",
              f"tallyctl help {topic}" in run("tallyctl", "help", word).stdout, True)

@@ -41,11 +41,12 @@ static size_t stem_size(const char *word)
 	return size;
 }
 
-/* Compares like strncasecmp, but "readonly" also matches "read-only", and "setup" "set up". */
+/* Compares like strncasecmp, but "readonly" also matches "read-only", and "setup" "set up". A first
+ * word of one letter does not count, or "ACL" would match "a cluster". */
 static bool starts_with(const char *text, const char *word, size_t size)
 {
 	for (size_t i = 0; i < size; i++, text++) {
-		text += i > 0 && (*text == '-' || *text == ' ') && word[i] != *text;
+		text += i > 1 && (*text == '-' || *text == ' ') && word[i] != *text;
 		if (tolower((unsigned char)*text) != tolower((unsigned char)word[i]))
 			return false;
 	}
