@@ -150,7 +150,7 @@ def set_up_with_a_witness_and_leave():
     boot(1, 2, 3)
     follow("Set up a cluster")
     n[1].run("echo n1 n2 n3 >/etc/shared/hello")
-    follow("How many machines", token=follow("Tokens").split()[-1])
+    follow("Add a witness", token=follow("Tokens").split()[-1])
     voters(1, 2, 3)
     n[3].run("! grep ' /etc/shared ' /proc/mounts")
     share(1, 2)
@@ -379,6 +379,29 @@ def kill_below_a_process_in_the_mount():
     share(1, 2, 3)
 
 
+def edit_unit(machine, unit, text):
+    """Adds a drop-in with `systemctl edit`, which insists on a terminal. Its editor is cp."""
+    machine.file("/root/drop-in").write_text(text)
+    machine.run(f"SYSTEMD_EDITOR='cp /root/drop-in' script -qec 'systemctl edit {unit}' /dev/null")
+
+
+def a_vpn_stops_after_the_node():
+    """A stand-in for the VPN records the node's state at the moment when it is stopped."""
+    if not args.tree:
+        return
+    line, unit = re.search(r"`(After=.*?)` with `systemctl edit (.*?)`",
+                           section("operate", "Reboot")).groups()
+    vpn = line.removeprefix("After=")
+    n[3].file("/etc/systemd/system/" + vpn).write_text(
+        "[Service]\nType=oneshot\nRemainAfterExit=yes\n"
+        f"ExecStop=sh -c 'systemctl show -P ActiveState {unit} >/run/seen'\n")
+    edit_unit(n[3], unit, f"[Unit]\n{line}\n")
+    n[3].run(f"systemctl start {vpn}; systemctl stop {vpn} {unit}")
+    n[3].prints("cat /run/seen", "inactive")
+    n[3].run(f"rm /etc/systemd/system/{vpn}; systemctl revert {unit}; systemctl start {unit}")
+    share(1, 2, 3)
+
+
 def services_follow_the_mount():
     """Only real systemd can show this."""
     if not args.tree:
@@ -387,15 +410,15 @@ def services_follow_the_mount():
                                     section("publish", "Services and boot order"), re.M | re.S)
     sandboxed = ("[Service]\nType=exec\nBindReadOnlyPaths=/etc/shared:/mnt\n"
                  "ReadOnlyPaths=/etc/shared\nExecStart=sleep infinity\n")
-    units = {"app.service": sandboxed, "app.service.d/override.conf": drop_in,
-             "copy.path": path_unit,
+    units = {"app.service": sandboxed, "copy.path": path_unit,
              "copy.service": "[Unit]\nStartLimitIntervalSec=0\n"
                              "[Service]\nType=oneshot\n"
                              "ExecStart=cp /etc/shared/app.conf /run/copy\n"}
     for name, text in units.items():
-        file = n[3].file("/etc/systemd/system/" + name)
-        file.parent.mkdir(exist_ok=True)
-        file.write_text(text)
+        n[3].file("/etc/systemd/system/" + name).write_text(text)
+    edit_unit(n[3], "app.service", drop_in)
+    n[3].prints("systemctl show -P DropInPaths app",
+                "/etc/systemd/system/app.service.d/override.conf")
     n[3].run("touch /etc/shared/app.conf; systemctl reenable copy.path; "
              "systemctl start app copy.path")
     n[3].prints("systemd-analyze verify --man=no multi-user.target app.service copy.path", "")
@@ -873,6 +896,7 @@ if not args.tree:
 try:
     for step in (the_readme, tutorial, check_the_units, start_and_stop_and_logs, unmount_by_hand,
                  find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
+                 a_vpn_stops_after_the_node,
                  services_follow_the_mount, a_dead_mount_of_another_type_stays, mail_from_a_timer,
                  the_longest_path_of_a_copy, a_runaway_writer, monitoring, change_the_key,
                  lost_disk, a_data_disk_that_was_not_mounted, lost_disk_of_the_first_machine,
