@@ -382,7 +382,9 @@ def kill_below_a_process_in_the_mount():
 def edit_unit(machine, unit, text):
     """Adds a drop-in with `systemctl edit`, which insists on a terminal. Its editor is cp."""
     machine.file("/root/drop-in").write_text(text)
-    machine.run(f"SYSTEMD_EDITOR='cp /root/drop-in' script -qec 'systemctl edit {unit}' /dev/null")
+    machine.run(f"""ln -sf pts/ptmx /dev/ptmx
+                    SYSTEMD_EDITOR='cp /root/drop-in' script -qec 'systemctl edit {unit}' /dev/null
+                 """)
 
 
 def a_vpn_stops_after_the_node():
@@ -396,7 +398,8 @@ def a_vpn_stops_after_the_node():
         "[Service]\nType=oneshot\nRemainAfterExit=yes\n"
         f"ExecStop=sh -c 'systemctl show -P ActiveState {unit} >/run/seen'\n")
     edit_unit(n[3], unit, f"[Unit]\n{line}\n")
-    n[3].run(f"systemctl start {vpn}; systemctl stop {vpn} {unit}")
+    # Both jobs are queued, as in a shutdown. Only the drop-in makes the second wait for the first.
+    n[3].run(f"systemctl start {vpn}; systemctl stop {unit} {vpn}")
     n[3].prints("cat /run/seen", "inactive")
     n[3].run(f"rm /etc/systemd/system/{vpn}; systemctl revert {unit}; systemctl start {unit}")
     share(1, 2, 3)
@@ -896,8 +899,8 @@ if not args.tree:
 try:
     for step in (the_readme, tutorial, check_the_units, start_and_stop_and_logs, unmount_by_hand,
                  find_a_fault, guard_the_mount_point, kill_below_a_process_in_the_mount,
-                 a_vpn_stops_after_the_node,
-                 services_follow_the_mount, a_dead_mount_of_another_type_stays, mail_from_a_timer,
+                 a_vpn_stops_after_the_node, services_follow_the_mount,
+                 a_dead_mount_of_another_type_stays, mail_from_a_timer,
                  the_longest_path_of_a_copy, a_runaway_writer, monitoring, change_the_key,
                  lost_disk, a_data_disk_that_was_not_mounted, lost_disk_of_the_first_machine,
                  delete_history, back_up, restore, lost_majority, replace_a_machine,
