@@ -39,17 +39,41 @@ static void find_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE])
 	inode_put(&fs->inodes, top);
 }
 
-/* Fills the zeroed `content`, and returns whether all of it could be read. */
-static bool read_content(struct fs *fs, struct file *f, void *content)
+/* Returns whether an erasure of the entry's key reaches past `revision`. */
+static bool is_erased_after(struct fs *fs, const struct unsaved *u, uint64_t revision)
+{
+	struct writer cuts = {0};
+
+	mvcc_cuts_below(fs->mvcc, span_of_string(u->key), &cuts);
+	const bool is_erased = unsaved_is_erased_by(u, span_of_writer(&cuts), revision + 1);
+	writer_free(&cuts);
+	return is_erased;
+}
+
+/* Returns whether an erasure may have removed `version`, which an open file can still read. */
+static bool is_erased_version(struct fs *fs, const struct unsaved *u, const struct record *version)
+{
+	struct record newest = {0};
+	const bool is_current = file_newest_record(fs->mvcc, version->ino, &newest) == 0 &&
+				newest.rewritten == version->rewritten;
+
+	record_done(&newest);
+	return !is_current && is_erased_after(fs, u, version->stored.main);
+}
+
+/* Fills the zeroed `content`, and returns whether it is whole. The bytes of an erased version are
+ * left out. */
+static bool read_content(struct fs *fs, struct file *f, const struct unsaved *u, void *content)
 {
 	const uint64_t stored = (uint64_t)f->st.st_size, size = file_size(f);
 	const bool is_emptied = f->sent.truncate_to == 0 || f->written.truncate_to == 0;
 	const size_t wanted = is_emptied ? 0 : stored < size ? stored : size;
 	struct record r = {0};
+	const struct record *base = f->loaded ? &f->record : &r;
 	const bool is_whole =
 		!wanted || ((f->loaded || mvcc_get_stored(fs->mvcc, f->stored, &r) == 0) &&
-			    mvcc_read(fs->mvcc, f->loaded ? &f->record : &r, 0, content, wanted) ==
-				    (ssize_t)wanted);
+			    !is_erased_version(fs, u, base) &&
+			    mvcc_read(fs->mvcc, base, 0, content, wanted) == (ssize_t)wanted);
 
 	record_done(&r);
 	write_buffer_overlay(&f->sent, stored, 0, content, size);
@@ -62,13 +86,8 @@ static bool read_content(struct fs *fs, struct file *f, void *content)
 static bool is_erased_since_sent(struct fs *fs, const struct inode *n, const struct unsaved *u)
 {
 	const struct inode_writeback *w = &n->writeback;
-	const uint64_t sent = w->held_since ? w->held_since : w->sent_revision;
-	struct writer cuts = {0};
 
-	mvcc_cuts_below(fs->mvcc, span_of_string(u->key), &cuts);
-	const bool is_erased = unsaved_is_erased_by(u, span_of_writer(&cuts), sent + 1);
-	writer_free(&cuts);
-	return is_erased;
+	return is_erased_after(fs, u, w->held_since ? w->held_since : w->sent_revision);
 }
 
 static void set_id(struct unsaved *u, uint32_t id)
@@ -112,7 +131,7 @@ static uint32_t add_entry(struct fs *fs, struct inode *n, enum loss_reason reaso
 	u->applied = mvcc_applied(fs->mvcc);
 	u->floor = mvcc_key_floor(fs->mvcc, span_of_string(u->key));
 	void *content = u->size <= UNSAVED_BYTES_MAX ? calloc(1, u->size + 1) : NULL;
-	u->is_partial |= !content || !read_content(fs, f, content) || f->lost_size;
+	u->is_partial |= !content || !read_content(fs, f, u, content) || f->lost_size;
 	unsaved_writer_add(store_unsaved(fs->store), u, content);
 	return id;
 }

@@ -20,13 +20,15 @@ os.seteuid(0)
 os.rmdir(sys.argv[2])' $m1/$1 $m2/$1 ${2:-0} ${3:-new}
 }
 
-# lose_lock FILE: overwrites the start of FILE with "new" under a lock that is then revoked.
+# lose_lock FILE [COMMAND]: overwrites the start of FILE with "new" under a lock that is then
+# revoked. COMMAND runs before that, while the write is pending.
 lose_lock() {
 	python3 -c '
 import fcntl, os, subprocess, sys
 fd = os.open(sys.argv[1], os.O_WRONLY)
 fcntl.flock(fd, fcntl.LOCK_EX)
 os.write(fd, b"new")
+subprocess.check_output(sys.argv[4], shell=True, stderr=subprocess.STDOUT)
 ctl = [sys.argv[2], "--endpoints", sys.argv[3], "lease"]
 for lease in subprocess.check_output(ctl + ["list"]).split()[3:]:
     subprocess.check_output(ctl + ["revoke", lease])
@@ -34,7 +36,7 @@ try:
     os.close(fd)
     sys.exit("the close has succeeded")
 except OSError:
-    pass' "$1" $ctl $d1
+    pass' "$1" $ctl $d1 "${2:-true}"
 	# The fence covers this shell until the daemon has handled the RELEASE after that close.
 	eventually has_no_lost_lock
 }
@@ -107,6 +109,21 @@ an_erasure_deletes_the_entries_of_its_path() {
 	ctl2 compact now there >/dev/null 2>&1
 	eventually has_entries 1
 	expect_output other entry 8
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+a_save_that_is_dropped_after_an_erasure_keeps_only_its_own_bytes() {
+	echo 'old secret' | tee $m1/erased >$m1/current
+	# The read on n1 waits until that node has applied the erasure.
+	erase="$ctl --endpoints $d2 compact now"
+	lose_lock $m1/erased "echo clean >$m2/erased && $erase erased && ls $m1"
+	eventually has_entries 1
+	expect_output 'partial erased' entry 7-
+	expect_output new sh -c "cat $d1/unsaved/*/content | tr -d '\\0'"
+	ctl1 unsaved discard erased >/dev/null
+	lose_lock $m1/current "$erase current && ls $m1"
+	eventually has_entries 1
+	expect_output 'new secret' sh -c "cat $d1/unsaved/*/content"
 }
 
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
