@@ -95,10 +95,11 @@ static int find_obstacle(struct ctl *ctl, const struct unsaved *u, const struct 
 	const struct tree_entry *old = now->count > 0 ? &now->items[0].entry : NULL;
 	/* The owner of a file may be writing it through a descriptor from before a chmod. */
 	const int rights = !old ? W_OK | X_OK : old->uid == u->local_writer ? F_OK : W_OK;
-	if (file.mod_revision != u->version || (old && !S_ISREG(old->mode)))
-		*obstacle = "it has changed since";
-	else if (!ids_mean_the_same(u))
+	/* The conversion of owners also makes a new version, so it is named first. */
+	if (!ids_mean_the_same(u))
 		*obstacle = "the IDs of its owner, group or writer have changed since";
+	else if (file.mod_revision != u->version || (old && !S_ISREG(old->mode)))
+		*obstacle = "it has changed since";
 	else if (!S_ISDIR(directory.mode))
 		*obstacle = "its directory is gone: create that, and try again";
 	else if (old && old->file != 0)
