@@ -2,6 +2,7 @@
 #include "fs/writeback/writeback_unsaved.h"
 
 #include "base/clock.h"
+#include "base/numbers.h"
 #include "base/random.h"
 #include "fs/writeback/writeback_internal.h"
 #include "store/owners/id_map.h"
@@ -37,6 +38,35 @@ static void find_key(struct fs *fs, struct inode *n, char key[INODE_KEY_SIZE])
 	else
 		writeback_path(fs, n, key);
 	inode_put(&fs->inodes, top);
+}
+
+/* Returns whether the entry's key had the writer's version at `revision`. */
+static bool had_version(struct fs *fs, const struct unsaved *u, uint64_t revision)
+{
+	struct record r = {0};
+	const bool had = mvcc_get(fs->mvcc, span_of_string(u->key), revision, &r) == 0 &&
+			 file_version_of(&r) == u->version;
+
+	record_done(&r);
+	return had;
+}
+
+/* Returns the store's revision when the cluster first got this save. */
+static uint64_t sent_at(const struct inode *n)
+{
+	return n->writeback.held_since ? n->writeback.held_since : n->writeback.sent_revision;
+}
+
+/* Sets the fields that tell which erasures are meant for the entry. */
+static void find_origin(struct fs *fs, struct inode *n, struct unsaved *u)
+{
+	find_key(fs, n, u->key);
+	u->version = n->file.version;
+	/* A save that was sent may have become a version itself. */
+	u->revision = n->file.sent.bytes ? sent_at(n) : mvcc_revision(fs->mvcc);
+	if (u->version)
+		u->revision = u->version + BISECT(i, sub_or_zero(u->revision, u->version),
+						  had_version(fs, u, u->version + i + 1));
 }
 
 /* Returns whether an erasure of the entry's key reaches past `revision`. */
@@ -85,9 +115,7 @@ static bool read_content(struct fs *fs, struct file *f, const struct unsaved *u,
  * content that had to go. */
 static bool is_erased_since_sent(struct fs *fs, const struct inode *n, const struct unsaved *u)
 {
-	const struct inode_writeback *w = &n->writeback;
-
-	return is_erased_after(fs, u, w->held_since ? w->held_since : w->sent_revision);
+	return is_erased_after(fs, u, sent_at(n));
 }
 
 static void set_id(struct unsaved *u, uint32_t id)
@@ -104,7 +132,7 @@ static bool lacks_copy(const struct inode *n)
 	       !is_refused_save(n);
 }
 
-/* Completes the entry `u`, which has its key, and queues it. Returns its id, which is that of the
+/* Completes the entry `u`, which has its origin, and queues it. Returns its id, which is that of the
  * early copy if there is one. */
 static uint32_t add_entry(struct fs *fs, struct inode *n, enum loss_reason reason,
 			  struct unsaved *u)
@@ -127,7 +155,6 @@ static uint32_t add_entry(struct fs *fs, struct inode *n, enum loss_reason reaso
 	u->local_gid = gid_to_local(u->gid);
 	/* A new file's ACL is not kept. Its mask would otherwise give rights to the group. */
 	u->mode = st.st_mode & (f->inherited.size ? 07707u : 07777u);
-	u->version = f->version;
 	u->applied = mvcc_applied(fs->mvcc);
 	u->floor = mvcc_key_floor(fs->mvcc, span_of_string(u->key));
 	void *content = u->size <= UNSAVED_BYTES_MAX ? calloc(1, u->size + 1) : NULL;
@@ -143,7 +170,7 @@ void unsaved_copy_early(struct fs *fs, struct inode *n, const struct handle *clo
 
 	if (!lacks_copy(n))
 		return;
-	find_key(fs, n, u.key);
+	find_origin(fs, n, &u);
 	if (is_erased_since_sent(fs, n, &u))
 		return;
 	w->save.early_copy = add_entry(fs, n, LOSS_TIMEOUT, &u);
@@ -170,7 +197,7 @@ static void copy(struct fs *fs, struct inode *n, enum loss_reason reason, struct
 		return;
 	}
 	if (lacks_copy(n)) {
-		find_key(fs, n, u->key);
+		find_origin(fs, n, u);
 		if (reason == LOSS_UNKNOWN && is_erased_since_sent(fs, n, u))
 			unsaved_remove_early(fs, n);
 		else
@@ -200,7 +227,7 @@ void unsaved_copy_for_keeper(struct fs *fs, struct inode *n, uint64_t kept_mount
 	if (n->writeback.save.early_copy) {
 		unsaved_copy_early(fs, n, NULL);
 	} else if (lacks_copy(n)) {
-		find_key(fs, n, u.key);
+		find_origin(fs, n, &u);
 		add_entry(fs, n, LOSS_UNMOUNT, &u);
 	}
 }

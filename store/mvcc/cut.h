@@ -157,9 +157,10 @@ struct cut_target {
  * and -E2BIG if the table has no room. */
 int cuts_for_path(struct mvcc *m, const struct cut_target *target, struct writer *out,
 		  void (*fn)(void *ctx, const struct cut_name *n), void *ctx);
-/* The list of cuts_for_path begins with a cut of no revisions whose `start` is a NUL and the path,
- * so that each node can erase its unsaved files. The table does not keep that cut. Returns whether
- * `c` is such a cut, and `key` is at or below its path, or is an editor's copy of the path. */
-bool cut_names_path_of(const struct cut *c, struct span key);
+/* The list of cuts_for_path begins with a cut of no revisions, so that each node can erase its
+ * unsaved files. Its `start` is two NULs and the target's u64 revision, and its `end` is a NUL and
+ * the path. The table does not keep that cut. Returns whether `c` is such a cut, its target's
+ * revision is at least `revision`, and `key` is at or below its path or an editor's copy of it. */
+bool cut_names_path_of(const struct cut *c, struct span key, uint64_t revision);
 
 #endif

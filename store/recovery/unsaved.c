@@ -2,7 +2,7 @@
  *
  *   u8      FORMAT
  *   string  key, reason
- *   u64     time_ns, size, version, applied, floor, kept_mount
+ *   u64     time_ns, size, version, revision, applied, floor, kept_mount
  *   u32     writer, uid, gid, local_writer, local_uid, local_gid, mode
  *   u8      is_partial
  *
@@ -45,6 +45,7 @@ static void about_encode(struct writer *w, const struct unsaved *u)
 	writer_u64(w, (uint64_t)u->time_ns);
 	writer_u64(w, u->size);
 	writer_u64(w, u->version);
+	writer_u64(w, u->revision);
 	writer_u64(w, u->applied);
 	writer_u64(w, u->floor);
 	writer_u64(w, u->kept_mount);
@@ -67,6 +68,7 @@ static bool about_decode(struct reader *r, struct unsaved *u)
 	u->time_ns = (int64_t)reader_u64(r);
 	u->size = reader_u64(r);
 	u->version = reader_u64(r);
+	u->revision = reader_u64(r);
 	u->applied = reader_u64(r);
 	u->floor = reader_u64(r);
 	u->kept_mount = reader_u64(r);
@@ -197,14 +199,16 @@ int unsaved_list(const char *data, struct unsaved **out)
 	return count;
 }
 
-/* A cut without revisions starts at the erased path itself. Any other covers a range of keys, which
+/* A cut without revisions names the erased path itself. Any other covers a range of keys, which
  * may span unrelated names that the store has never had. So a new file must be named. */
 static bool is_in_cut(const struct unsaved *u, const struct cut *c)
 {
 	const struct span key = span_of_string(u->key);
 
 	if (c->until == 0)
-		return cut_names_path_of(c, key);
+		return cut_names_path_of(c, key, u->revision);
+	if (c->until < u->revision)
+		return false;
 	if (!u->version)
 		return span_equal(c->start, key);
 	return span_compare(c->start, key) <= 0 && span_compare(key, c->end) < 0;

@@ -24,6 +24,9 @@ struct unsaved {
 	bool is_partial; /* The writer may not have finished, or some of its bytes are missing. */
 	/* The revision of the version that the writer has changed, or 0 for a new file. */
 	uint64_t version;
+	/* The store's revision when the save was sent or dropped, but at most the last one that had
+	 * `version`. An erasure that ends before it spares the entry. */
+	uint64_t revision;
 	/* The node's log index and the key's mvcc_key_floor at the time. They tell a later erasure
 	 * from an earlier one. */
 	uint64_t applied, floor;
@@ -40,8 +43,8 @@ int unsaved_count(const char *data);
 /* Removes an entry durably. It is no error if it is gone already. */
 int unsaved_remove(const char *data, const struct unsaved *u);
 void unsaved_content_path(const char *data, const struct unsaved *u, char path[DATADIR_PATH_BYTES]);
-/* Returns whether an operator's erasure with these cuts is meant for the entry's path. A cut that
- * ends before the revision `until_min` does not count. This function is pure. */
+/* Returns whether an operator's erasure with these cuts is meant for the entry. A cut that ends
+ * before the revision `until_min` does not count. This function is pure. */
 bool unsaved_is_erased_by(const struct unsaved *u, struct span cuts, uint64_t until_min);
 
 #endif

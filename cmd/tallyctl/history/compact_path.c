@@ -229,7 +229,7 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 	const bool is_planned = !error && !call.response.error;
 	struct unsaved_files unsaved;
 	status = unsaved_files_of_erasure(
-		ctl, r.key, is_planned ? call.response.text : (struct span){0}, &unsaved);
+		ctl, r.key, revision, is_planned ? call.response.text : (struct span){0}, &unsaved);
 	/* A new file that was never stored has no history, but may be among the unsaved files. */
 	const bool is_only_unsaved = !error && call.response.error == -ENOENT && unsaved.count > 0;
 	if (is_only_unsaved)

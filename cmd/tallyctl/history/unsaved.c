@@ -35,14 +35,15 @@ static int load(struct ctl *ctl, struct unsaved_files *f)
 	return CTL_DONE;
 }
 
-int unsaved_files_of_erasure(struct ctl *ctl, struct span path, struct span cuts,
+int unsaved_files_of_erasure(struct ctl *ctl, struct span path, uint64_t revision, struct span cuts,
 			     struct unsaved_files *out)
 {
 	const int status = load(ctl, out), count = out->count;
 
 	out->count = 0;
 	for (int i = 0; i < count; i++)
-		if (tree_has(path, span_of_string(out->all[i].key)) ||
+		if ((tree_has(path, span_of_string(out->all[i].key)) &&
+		     out->all[i].revision <= revision) ||
 		    unsaved_is_erased_by(&out->all[i], cuts, 0))
 			out->all[out->count++] = out->all[i];
 	return status;

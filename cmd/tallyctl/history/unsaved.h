@@ -12,8 +12,8 @@ struct unsaved_files {
 	int count;
 };
 
-/* Finds the entries that an erasure of `path` with these cuts deletes. */
-int unsaved_files_of_erasure(struct ctl *ctl, struct span path, struct span cuts,
+/* Finds the entries that an erasure of `path` up to `revision`, with these cuts, deletes. */
+int unsaved_files_of_erasure(struct ctl *ctl, struct span path, uint64_t revision, struct span cuts,
 			     struct unsaved_files *out);
 /* Prints a line for each entry. `verb` is "deleted" or "would delete". */
 void unsaved_files_print(const struct unsaved_files *f, const char *verb);

@@ -213,19 +213,25 @@ static void report_names(struct catalog *c, struct span list,
 
 /* Encodes the empty cut that names the path (cut.h). It also starts the erasure if no version is
  * left to cut, because the files may still have the bytes of deleted ones. */
-static void encode_naming_cut(struct span path, struct writer *list)
+static void encode_naming_cut(const struct cut_target *target, struct writer *list)
 {
-	char start[MVCC_KEY_MAX + 1] = "";
-	memcpy(start + 1, path.data, path.size);
-	cut_encode(list, &(struct cut){{start, path.size + 1}, {"\1", 1}, .reason = CUT_ERASE});
+	struct writer start = {0}, end = {0};
+	writer_u16(&start, 0);
+	writer_u64(&start, target->revision);
+	writer_u8(&end, 0);
+	writer_raw(&end, target->path.data, target->path.size);
+	cut_encode(list, &(struct cut){span_of_writer(&start), span_of_writer(&end),
+				       .reason = CUT_ERASE});
+	writer_free(&start);
+	writer_free(&end);
 }
 
-bool cut_names_path_of(const struct cut *c, struct span key)
+bool cut_names_path_of(const struct cut *c, struct span key, uint64_t revision)
 {
-	const char *start = c->start.data;
-	const struct span path = {start + 1, c->start.size - 1};
+	struct reader start = reader_over(c->start.data, c->start.size);
+	const struct span path = {(const char *)c->end.data + 1, c->end.size - 1};
 	char text[MVCC_KEY_MAX];
-	if (start[0] != '\0' || path.size == 0)
+	if (reader_u16(&start) != 0 || reader_u64(&start) < revision || !reader_done(&start))
 		return false;
 	for (size_t form = 0; form < sizeof copy_names / sizeof *copy_names; form++)
 		if (span_equal(original_of(key, form, text), path))
@@ -343,7 +349,7 @@ static int choose_cuts(struct mvcc *m, enum source source, const struct cut_targ
 		cut_files(&c, path, &messages);
 		error = encode_cuts(&c, &cuts);
 	}
-	encode_naming_cut(path, &list);
+	encode_naming_cut(target, &list);
 	writer_raw(&list, cuts.data, cuts.size);
 	if (!error && (messages.size > 0 || mvcc_compact_revision(m) > 0))
 		messages_unite(span_of_writer(&messages), (struct span){0}, 0, &list);

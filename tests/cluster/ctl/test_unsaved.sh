@@ -112,6 +112,29 @@ an_erasure_deletes_the_entries_of_its_path() {
 }
 
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
+an_erasure_spares_the_entries_from_after_its_revision() {
+	for erase in ctl1 ctl2; do
+		mkdir $m1/$erase
+		echo 'old secret' | tee $m1/$erase/late $m1/$erase/stale >$m1/$erase/early
+		lose_lock $m1/$erase/early
+		# This entry is made after the revision, but from a version that is erased.
+		lose_lock $m1/$erase/stale "echo 'old clean' | tee $m2/$erase/stale >$m2/$erase/late
+			sed -n 's/^revision: //p' $m2/@status >revision; echo >$m2/$erase/x; ls $m1"
+		lose_lock $m1/$erase/late
+		lose_directory $erase/dir
+		eventually has_entries 4
+		$erase compact "$(cat revision)" $erase >/dev/null 2>&1
+		eventually has_entries 2
+		# An entry is written only after the erasure is finished.
+		lose_directory last
+		eventually has_entries 3
+		expect_output "$erase/late $erase/dir/new last/new" echo $(entry 8)
+		expect_output 'new clean' cat $d1/unsaved/$(entry 1 | head -n 1)/content
+		for id in $(entry 1); do ctl1 unsaved discard $id >/dev/null; done
+	done
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
 a_save_that_is_dropped_after_an_erasure_keeps_only_its_own_bytes() {
 	echo 'old secret' | tee $m1/erased >$m1/current
 	# The read on n1 waits until that node has applied the erasure.
