@@ -542,18 +542,19 @@ os.fchown(3, 1500, -1)'
 	kill -CONT $(cat daemon.b daemon.c)
 }
 
-has_unsaved() { ctl_at b unsaved list | grep -q " $1$"; }
+has_unsaved() { ctl_at $1 unsaved list | grep -q " $2$"; }
 
-# lose_file DIRECTORY: bob writes DIRECTORY/f on b, while a removes and recreates the directory.
+# lose_file DIRECTORY [MACHINE]: user 1000 writes DIRECTORY/f on b or MACHINE, while a removes and
+# recreates the directory.
 lose_file() {
 	at a mkdir -m 1777 a/$1
-	at b python3 -Sc 'import os, sys
+	at ${2:-b} python3 -Sc 'import os, sys
 os.setegid(1000)
 os.seteuid(1000)
-os.write(os.open("b/%s/f" % sys.argv[1], os.O_WRONLY | os.O_CREAT, 0o600), b"bob\n")
+os.write(os.open(sys.argv[1] + "/f", os.O_WRONLY | os.O_CREAT, 0o600), b"bob\n")
 os.seteuid(0)
-os.rmdir(sys.argv[2])' $1 /proc/$(cat holder.a)/root$PWD/a/$1
-	eventually has_unsaved $1/f
+os.rmdir(sys.argv[2])' ${2:-b}/$1 /proc/$(cat holder.a)/root$PWD/a/$1
+	eventually has_unsaved ${2:-b} $1/f
 	at a mkdir -m 1777 a/$1
 }
 
@@ -574,6 +575,24 @@ unsaved_files_return_only_to_their_owner() {
 	expect_output bob as a bob cat a/after/f
 	ctl_at b unsaved restore before/f >/dev/null 2>&1 || true
 	! as a ann cat a/before/f 2>/dev/null || wrong "ann reads bob's file"
+}
+
+# Only one of b and c can keep the number 1000.
+# TEST: accounts_machines 4
+restore_names_the_conversion_before_a_later_version() {
+	four_machines
+	members_up owners=numbers,writeback_idle=0
+	for one in b c; do
+		lose_file on-$one $one
+		at a touch a/on-$one/f
+	done
+	stop a b c
+	members_up
+	for one in b c; do
+		eventually goes_by_names $one
+		ctl_at $one unsaved restore on-$one/f >>said 2>&1 || true
+	done
+	grep -q 'the IDs of its owner' said || wrong "$(cat said)"
 }
 
 # draw NAME WORD...: sets the variable to one of the words.
