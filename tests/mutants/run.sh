@@ -29,6 +29,9 @@ field() {
 		$1 == name { on = 1; next }
 		on && $1 == word { sub(/^[^ ]+ ?/, ""); print }' $lists
 }
+for name in $names; do
+	[ -n "$(field "$name" -)" ] || { echo "no mutant is named $name" >&2; exit 2; }
+done
 killer() { echo "${KILL:-$(field "$1" kill)}"; }
 
 # targets TEST...: prints what make has to build for these tests.
