@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 /* Returns whether all pending bytes belong to replacing saves that write(2) has refused. */
 static bool is_refused_save(const struct inode *n)
@@ -63,10 +64,12 @@ static void find_origin(struct fs *fs, struct inode *n, struct unsaved *u)
 	find_key(fs, n, u->key);
 	u->version = n->file.version;
 	/* A save that was sent may have become a version itself. */
-	u->revision = n->file.sent.bytes ? sent_at(n) : mvcc_revision(fs->mvcc);
+	const uint64_t last = n->file.sent.bytes ? sent_at(n) : mvcc_revision(fs->mvcc);
+	const uint64_t first = MAX(u->version, mvcc_compact_revision(fs->mvcc));
+	u->revision = last + 1;
 	if (u->version)
-		u->revision = u->version + BISECT(i, sub_or_zero(u->revision, u->version),
-						  had_version(fs, u, u->version + i + 1));
+		u->revision = first + BISECT(i, sub_or_zero(last + 1, first),
+					     had_version(fs, u, first + i));
 }
 
 /* Returns whether an erasure of the entry's key reaches past `revision`. */
@@ -88,7 +91,10 @@ static bool is_erased_version(struct fs *fs, const struct unsaved *u, const stru
 				newest.rewritten == version->rewritten;
 
 	record_done(&newest);
-	return !is_current && is_erased_after(fs, u, version->stored.main);
+	/* The table forgets the cuts that a compaction has passed. */
+	const bool is_forgotten =
+		mvcc_erasure(fs->mvcc).id && u->revision <= mvcc_compact_revision(fs->mvcc);
+	return !is_current && (is_forgotten || is_erased_after(fs, u, version->stored.main));
 }
 
 /* Fills the zeroed `content`, and returns whether it is whole. The bytes of an erased version are
@@ -132,7 +138,7 @@ static bool lacks_copy(const struct inode *n)
 	       !is_refused_save(n);
 }
 
-/* Completes the entry `u`, which has its origin, and queues it. Returns its id, which is that of the
+/* Completes the entry `u` after find_origin, and queues it. Returns its id, which is that of the
  * early copy if there is one. */
 static uint32_t add_entry(struct fs *fs, struct inode *n, enum loss_reason reason,
 			  struct unsaved *u)

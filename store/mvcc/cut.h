@@ -162,5 +162,7 @@ int cuts_for_path(struct mvcc *m, const struct cut_target *target, struct writer
  * the path. The table does not keep that cut. Returns whether `c` is such a cut, its target's
  * revision is at least `revision`, and `key` is at or below its path or an editor's copy of it. */
 bool cut_names_path_of(const struct cut *c, struct span key, uint64_t revision);
+/* Appends a copy of such a list, whose first cut takes the unsaved files of any revision. */
+void cuts_name_all_revisions(struct span list, struct writer *out);
 
 #endif

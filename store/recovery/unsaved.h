@@ -24,7 +24,7 @@ struct unsaved {
 	bool is_partial; /* The writer may not have finished, or some of its bytes are missing. */
 	/* The revision of the version that the writer has changed, or 0 for a new file. */
 	uint64_t version;
-	/* The store's revision when the save was sent or dropped, but at most the last one that had
+	/* The first revision after the save was sent or dropped, or an earlier one that replaced
 	 * `version`. An erasure that ends before it spares the entry. */
 	uint64_t revision;
 	/* The node's log index and the key's mvcc_key_floor at the time. They tell a later erasure

@@ -34,6 +34,9 @@ struct job {
 struct unsaved_writer {
 	struct store *store;
 	uint64_t erasure_seen; /* The last mvcc_erasure that the thread has looked for. */
+	uint64_t whole_seen;   /* mvcc_whole_revision at that time. */
+	/* The last erasure that was applied from the log, or that the store had at the start. */
+	_Atomic uint64_t erasure_applied;
 	pthread_mutex_t mutex; /* This guards the other fields. */
 	pthread_cond_t changed;
 	STAILQ_HEAD(, job) jobs; /* The first job stays here while it runs. */
@@ -124,6 +127,18 @@ static void remove_entry(const char *data, const struct unsaved *u)
 		log_info("the unsaved file %s is no longer needed, and is removed", u->id);
 }
 
+/* A snapshot does not tell the revision that the operator gave, which is usually the present. So
+ * its new cuts take entries of any revision. */
+static bool is_erased_by_table(const struct unsaved_writer *w, struct unsaved *u, struct span table,
+			       uint64_t erasure)
+{
+	if (unsaved_is_erased_by(u, table, u->floor + 1))
+		return true;
+	u->revision = 0;
+	return erasure > w->erasure_applied &&
+	       unsaved_is_erased_by(u, table, MAX(u->floor, w->whole_seen) + 1);
+}
+
 /* Removes the entries from before the erasure `index` that `cuts` cover. If that is NULL, the
  * store's table of cuts decides. It tells less, but also shows erasures that came in a snapshot. */
 static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, uint64_t index)
@@ -135,10 +150,10 @@ static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, u
 	if (!cuts)
 		mvcc_cuts_below(store_mvcc(w->store), span_of_string(""), &table);
 	for (int i = 0; i < count; i++) {
-		const struct unsaved *u = &all[i];
+		struct unsaved *u = &all[i];
 		if (u->applied >= index ||
-		    !unsaved_is_erased_by(u, span_of_writer(cuts ? cuts : &table),
-					  cuts ? 0 : u->floor + 1))
+		    !(cuts ? unsaved_is_erased_by(u, span_of_writer(cuts), 0)
+			   : is_erased_by_table(w, u, span_of_writer(&table), index)))
 			continue;
 		const int error = unsaved_remove(data_of(w), u);
 		if (error)
@@ -162,10 +177,12 @@ static void work(struct unsaved_writer *w)
 		remove_entry(data_of(w), &j->entry);
 	if (j && j->kind == JOB_ERASE)
 		erase_entries(w, &j->cuts, j->erasure);
+	const uint64_t whole = mvcc_whole_revision(store_mvcc(w->store));
 	const uint64_t erasure = mvcc_erasure(store_mvcc(w->store)).id;
 	if (erasure != w->erasure_seen)
 		erase_entries(w, NULL, erasure);
 	w->erasure_seen = erasure;
+	w->whole_seen = whole;
 	const int count = unsaved_count(data_of(w));
 	pthread_mutex_lock(&w->mutex);
 	w->refused = (count == 0 && w->stored > 0 ? 0 : w->refused) + is_refused;
@@ -218,7 +235,7 @@ struct unsaved_writer *unsaved_writer_new(struct store *s)
 	return w;
 }
 
-void unsaved_writer_resume(struct unsaved_writer *w)
+static void recount(struct unsaved_writer *w)
 {
 	const int count = unsaved_count(data_of(w));
 
@@ -227,6 +244,13 @@ void unsaved_writer_resume(struct unsaved_writer *w)
 	if (count != 0)
 		wake(w);
 	pthread_mutex_unlock(&w->mutex);
+}
+
+void unsaved_writer_resume(struct unsaved_writer *w)
+{
+	w->erasure_applied = mvcc_erasure(store_mvcc(w->store)).id;
+	w->whole_seen = mvcc_whole_revision(store_mvcc(w->store));
+	recount(w);
 }
 
 void unsaved_writer_flush(struct unsaved_writer *w)
@@ -294,6 +318,7 @@ void unsaved_writer_erase(struct unsaved_writer *w, struct span cuts, uint64_t i
 {
 	struct job job = {.kind = JOB_ERASE, .erasure = index};
 
+	w->erasure_applied = index;
 	pthread_mutex_lock(&w->mutex);
 	if (w->stored + w->queued > 0 && wake(w) == 0) {
 		writer_raw(&job.cuts, cuts.data, cuts.size);
@@ -311,7 +336,7 @@ void unsaved_writer_withdraw(struct unsaved_writer *w, uint64_t kept_mount)
 		if (all[i].kept_mount == kept_mount)
 			unsaved_remove(data_of(w), &all[i]);
 	free(all);
-	unsaved_writer_resume(w);
+	recount(w);
 }
 
 struct unsaved_counts unsaved_writer_counts(struct unsaved_writer *w)

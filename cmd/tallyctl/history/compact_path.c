@@ -197,6 +197,20 @@ static bool is_symlink(struct ctl *ctl, struct span key)
 	return link;
 }
 
+/* Returns whether the user has named the present. A time does not, even if it has the cluster's
+ * current revision, because saves may have been dropped since. */
+static bool is_present(struct ctl *ctl, uint64_t revision)
+{
+	struct revision_arg arg;
+	uint64_t now;
+
+	if (!revision_arg_parse(ctl->args[0], &arg) || arg.time_ns)
+		return false;
+	return !arg.revision ||
+	       (arg.revision == revision && revision_arg_resolve(ctl, "now", &now) == CTL_DONE &&
+		now == revision);
+}
+
 int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -227,9 +241,16 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 	r.renamed = (struct span){0};
 	writer_free(&renamed);
 	const bool is_planned = !error && !call.response.error;
+	const bool takes_all = !error && is_present(ctl, revision);
+	struct writer cuts = {0};
+	if (is_planned && takes_all) {
+		cuts_name_all_revisions(call.response.text, &cuts);
+		call.response.text = span_of_writer(&cuts);
+	}
 	struct unsaved_files unsaved;
-	status = unsaved_files_of_erasure(
-		ctl, r.key, revision, is_planned ? call.response.text : (struct span){0}, &unsaved);
+	status = unsaved_files_of_erasure(ctl, r.key, takes_all ? UINT64_MAX : revision,
+					  is_planned ? call.response.text : (struct span){0},
+					  &unsaved);
 	/* A new file that was never stored has no history, but may be among the unsaved files. */
 	const bool is_only_unsaved = !error && call.response.error == -ENOENT && unsaved.count > 0;
 	if (is_only_unsaved)
@@ -238,6 +259,7 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 		status = is_planned || is_only_unsaved ? run_plan(ctl, &call, r, &unsaved)
 						       : ctl_report_failure(ctl, &call);
 	free(unsaved.all);
+	writer_free(&cuts);
 	client_call_done(&call);
 	return status;
 }

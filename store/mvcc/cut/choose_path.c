@@ -226,17 +226,39 @@ static void encode_naming_cut(const struct cut_target *target, struct writer *li
 	writer_free(&end);
 }
 
-bool cut_names_path_of(const struct cut *c, struct span key, uint64_t revision)
+/* Returns false for any other cut. */
+static bool decode_naming_cut(const struct cut *c, struct cut_target *out)
 {
 	struct reader start = reader_over(c->start.data, c->start.size);
-	const struct span path = {(const char *)c->end.data + 1, c->end.size - 1};
+	const bool has_mark = reader_u16(&start) == 0;
+	*out = (struct cut_target){.path = {(const char *)c->end.data + 1, c->end.size - 1},
+				   .revision = reader_u64(&start)};
+	return has_mark && reader_done(&start) && out->path.size > 0;
+}
+
+void cuts_name_all_revisions(struct span list, struct writer *out)
+{
+	struct reader r = reader_over(list.data, list.size);
+	struct cut_target target;
+	struct cut first;
+	if (cut_next(&r, &first) && decode_naming_cut(&first, &target)) {
+		target.revision = UINT64_MAX;
+		encode_naming_cut(&target, out);
+		list = reader_raw(&r, reader_left(&r));
+	}
+	writer_raw(out, list.data, list.size);
+}
+
+bool cut_names_path_of(const struct cut *c, struct span key, uint64_t revision)
+{
+	struct cut_target target;
 	char text[MVCC_KEY_MAX];
-	if (reader_u16(&start) != 0 || reader_u64(&start) < revision || !reader_done(&start))
+	if (!decode_naming_cut(c, &target) || target.revision < revision)
 		return false;
 	for (size_t form = 0; form < sizeof copy_names / sizeof *copy_names; form++)
-		if (span_equal(original_of(key, form, text), path))
+		if (span_equal(original_of(key, form, text), target.path))
 			return true;
-	return is_in_path(path, key);
+	return is_in_path(target.path, key);
 }
 
 /* The part of the catalog that is linked to the path by shared inodes and editors' copies. It keeps

@@ -4,6 +4,7 @@
 
 has_entries() { [ "$(ctl1 unsaved | wc -l)" = $1 ]; }
 has_no_lost_lock() { ctl1 doctor | grep -q 'no process on this node has lost a lock'; }
+revision() { sed -n 's/^revision: //p' $m1/@status; }
 entry() { ctl1 unsaved | cut -d' ' -f$1; }
 
 # lose_directory DIR [UID [NAMES]]: writes "text" to the new file DIR/new, while n2 removes DIR.
@@ -135,8 +136,69 @@ an_erasure_spares_the_entries_from_after_its_revision() {
 }
 
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
+an_erasure_spares_a_later_entry_at_the_edge_of_its_revision() {
+	for name in compacted replaced quiet other other; do echo old >>$m1/$name; done
+	ctl1 compact now >/dev/null
+	echo again >$m1/other
+	before=$(revision)
+	lose_lock $m1/replaced "echo next >$m2/replaced && ls $m1"
+	lose_lock $m1/compacted
+	eventually has_entries 2
+	for name in compacted replaced; do ctl2 compact $before $name >/dev/null 2>&1; done
+	# The time names the current revision, because nothing is saved after it.
+	echo again >$m1/quiet
+	sleep 2
+	time=$(date -u -d '1 second ago' +%FT%TZ)
+	lose_lock $m1/quiet
+	eventually has_entries 3
+	for erase in ctl1 ctl2; do $erase compact $time quiet >/dev/null 2>&1; done
+	ls $m1 >/dev/null
+	has_entries 3
+	ctl2 compact "$(revision)" quiet >/dev/null 2>&1
+	ls $m1 >/dev/null
+	has_entries 2
+}
+
+is_on_no_other_node() { ! grep -rqa $1 $d2 $d3; }
+
+# TEST: cluster_up 3 timeout=30s,writeback_idle=0
+an_erasure_that_comes_in_a_snapshot_deletes_only_its_entries() {
+	for name in spared erased; do
+		echo old-$name >$m1/$name
+		echo current >$m1/$name
+		before=$(revision)
+		echo >>$m1/other
+		lose_lock $m1/$name
+		[ $name = erased ] || ctl2 compact $before $name >/dev/null 2>&1
+	done
+	eventually has_entries 2
+	pid=$(cut -d' ' -f1 $d1/lock)
+	cp /proc/$pid/cmdline command
+	kill $pid
+	flock $d1/lock true
+	ctl2 compact now erased >/dev/null 2>&1
+	eventually is_on_no_other_node old-erased
+	xargs -0 -a command env >log 2>&1 &
+	trap 'umount $m1; wait' EXIT
+	eventually grep -q 'erased the unsaved file erased' log
+	grep -q snapshot log
+	expect_output spared entry 8
+}
+
+# After a crash, the node would not apply the erasure again.
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
+the_entries_are_gone_once_a_node_has_applied_the_erasure() {
+	lose_directory many 0 "$(seq 300)"
+	eventually has_entries 300
+	mkdir $m1/many
+	ctl2 compact now many >/dev/null 2>&1
+	ls $m1 >/dev/null
+	expect_output '' ls $d1/unsaved
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
 a_save_that_is_dropped_after_an_erasure_keeps_only_its_own_bytes() {
-	echo 'old secret' | tee $m1/erased >$m1/current
+	echo 'old secret' | tee $m1/erased $m1/compacted >$m1/current
 	# The read on n1 waits until that node has applied the erasure.
 	erase="$ctl --endpoints $d2 compact now"
 	lose_lock $m1/erased "echo clean >$m2/erased && $erase erased && ls $m1"
@@ -144,6 +206,10 @@ a_save_that_is_dropped_after_an_erasure_keeps_only_its_own_bytes() {
 	expect_output 'partial erased' entry 7-
 	expect_output new sh -c "cat $d1/unsaved/*/content | tr -d '\\0'"
 	ctl1 unsaved discard erased >/dev/null
+	lose_lock $m1/compacted "echo clean >$m2/compacted && $erase compacted && $erase && ls $m1"
+	eventually has_entries 1
+	expect_output new sh -c "cat $d1/unsaved/*/content | tr -d '\\0'"
+	ctl1 unsaved discard compacted >/dev/null
 	lose_lock $m1/current "$erase current && ls $m1"
 	eventually has_entries 1
 	expect_output 'new secret' sh -c "cat $d1/unsaved/*/content"
