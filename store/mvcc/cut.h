@@ -165,4 +165,14 @@ bool cut_names_path_of(const struct cut *c, struct span key, uint64_t revision);
 /* Appends a copy of such a list, whose first cut takes the unsaved files of any revision. */
 void cuts_name_all_revisions(struct span list, struct writer *out);
 
+/* From this format on, the store keeps that cut for at least 256 changes of the table. */
+#define FORMAT_ERASED_PATHS MVCC_FORMAT_11
+struct erased_path {
+	uint64_t index, revision; /* The erasure's log index, and the store's revision then. */
+	struct span cut;          /* A list of only that cut. */
+};
+/* Calls `fn` for each of them, in no particular order. */
+void mvcc_each_erased_path(struct mvcc *m, void (*fn)(void *ctx, const struct erased_path *e),
+			   void *ctx);
+
 #endif

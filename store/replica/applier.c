@@ -111,23 +111,6 @@ static void report_erasure(struct applier *a, struct span command, uint64_t inde
 	command_done(&c);
 }
 
-/* Erases unsaved files ahead of the command, because no restart repeats it once the store has it.
- * report_erasure then takes those that were added meanwhile. */
-static void erase_unsaved_ahead(struct applier *a, struct span command, uint64_t index)
-{
-	struct command c;
-	struct cut first;
-	if (command_peek_type(command) != COMMAND_CUT || !a->events.unsaved ||
-	    command_decode(command, &c) < 0)
-		return;
-	struct reader r = reader_over(c.value.data, c.value.size);
-	if (cut_next(&r, &first) && first.reason == CUT_ERASE) {
-		unsaved_writer_erase(a->events.unsaved, c.value, index);
-		unsaved_writer_flush(a->events.unsaved);
-	}
-	command_done(&c);
-}
-
 /* Applies one committed entry, on the apply thread. Every member does this for every entry, but
  * only the process that issued the command has a caller waiting, whose op->done runs here. A resent
  * command can be in the log twice, and only its first application (`fresh`) completes the
@@ -143,7 +126,6 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	if (e->type == RAFT_ENTRY_CONFIG &&
 	    apply_members(a->apply, e->index, e->term, (struct span){e->data, e->size}))
 		return; /* Only if the disk has failed does apply_entry run, to report that. */
-	erase_unsaved_ahead(a, command, e->index);
 	apply_entry(a->apply, e->index, e->term, command, &outcome);
 	histogram_add(a->events.durations, clock_mono_ns() - began_ns);
 	if (outcome.stopped)

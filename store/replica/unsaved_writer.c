@@ -34,9 +34,6 @@ struct job {
 struct unsaved_writer {
 	struct store *store;
 	uint64_t erasure_seen; /* The last mvcc_erasure that the thread has looked for. */
-	uint64_t whole_seen;   /* mvcc_whole_revision at that time. */
-	/* The last erasure that was applied from the log, or that the store had at the start. */
-	_Atomic uint64_t erasure_applied;
 	pthread_mutex_t mutex; /* This guards the other fields. */
 	pthread_cond_t changed;
 	STAILQ_HEAD(, job) jobs; /* The first job stays here while it runs. */
@@ -127,43 +124,57 @@ static void remove_entry(const char *data, const struct unsaved *u)
 		log_info("the unsaved file %s is no longer needed, and is removed", u->id);
 }
 
-/* A snapshot does not tell the revision that the operator gave, which is usually the present. So
- * its new cuts take entries of any revision. */
-static bool is_erased_by_table(const struct unsaved_writer *w, struct unsaved *u, struct span table,
-			       uint64_t erasure)
+/* The entries on the disk, during an erasure. */
+struct listed {
+	const char *data;
+	struct unsaved *all;
+	int count;
+};
+
+/* Removes the entry `i` from the disk and from the list, whose last entry takes its place. */
+static void erase_entry(struct listed *l, int i)
 {
-	if (unsaved_is_erased_by(u, table, u->floor + 1))
-		return true;
-	u->revision = 0;
-	return erasure > w->erasure_applied &&
-	       unsaved_is_erased_by(u, table, MAX(u->floor, w->whole_seen) + 1);
+	const struct unsaved *u = &l->all[i];
+	const int error = unsaved_remove(l->data, u);
+
+	if (error)
+		log_error("cannot erase the unsaved file %s (%s): %s", u->key, u->id,
+			  strerror(-error));
+	else
+		log_info("erased the unsaved file %s (%s)", u->key, u->id);
+	l->all[i] = l->all[--l->count];
+}
+
+/* Log indexes start again after a restore, so the revision must show that an entry is older too. */
+static void erase_path(void *listed, const struct erased_path *e)
+{
+	struct listed *l = listed;
+
+	for (int i = l->count; i-- > 0;)
+		if (l->all[i].applied < e->index && l->all[i].revision <= e->revision + 1 &&
+		    unsaved_is_erased_by(&l->all[i], e->cut, 0))
+			erase_entry(l, i);
 }
 
 /* Removes the entries from before the erasure `index` that `cuts` cover. If that is NULL, the
- * store's table of cuts decides. It tells less, but also shows erasures that came in a snapshot. */
+ * store's cuts and erased paths decide, which also show erasures that came in a snapshot. */
 static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, uint64_t index)
 {
-	struct unsaved *all = NULL;
+	struct listed l = {.data = data_of(w)};
 	struct writer table = {0};
-	const int count = unsaved_list(data_of(w), &all);
 
-	if (!cuts)
+	l.count = unsaved_list(l.data, &l.all);
+	if (!cuts) {
+		mvcc_each_erased_path(store_mvcc(w->store), erase_path, &l);
 		mvcc_cuts_below(store_mvcc(w->store), span_of_string(""), &table);
-	for (int i = 0; i < count; i++) {
-		struct unsaved *u = &all[i];
-		if (u->applied >= index ||
-		    !(cuts ? unsaved_is_erased_by(u, span_of_writer(cuts), 0)
-			   : is_erased_by_table(w, u, span_of_writer(&table), index)))
-			continue;
-		const int error = unsaved_remove(data_of(w), u);
-		if (error)
-			log_error("cannot erase the unsaved file %s (%s): %s", u->key, u->id,
-				  strerror(-error));
-		else
-			log_info("erased the unsaved file %s (%s)", u->key, u->id);
 	}
+	for (int i = l.count; i-- > 0;)
+		if (l.all[i].applied < index &&
+		    unsaved_is_erased_by(&l.all[i], span_of_writer(cuts ? cuts : &table),
+					 cuts ? 0 : l.all[i].floor + 1))
+			erase_entry(&l, i);
 	writer_free(&table);
-	free(all);
+	free(l.all);
 }
 
 /* Runs the first job, if any, and counts the entries. It releases the mutex meanwhile. */
@@ -177,12 +188,10 @@ static void work(struct unsaved_writer *w)
 		remove_entry(data_of(w), &j->entry);
 	if (j && j->kind == JOB_ERASE)
 		erase_entries(w, &j->cuts, j->erasure);
-	const uint64_t whole = mvcc_whole_revision(store_mvcc(w->store));
 	const uint64_t erasure = mvcc_erasure(store_mvcc(w->store)).id;
 	if (erasure != w->erasure_seen)
 		erase_entries(w, NULL, erasure);
 	w->erasure_seen = erasure;
-	w->whole_seen = whole;
 	const int count = unsaved_count(data_of(w));
 	pthread_mutex_lock(&w->mutex);
 	w->refused = (count == 0 && w->stored > 0 ? 0 : w->refused) + is_refused;
@@ -235,7 +244,7 @@ struct unsaved_writer *unsaved_writer_new(struct store *s)
 	return w;
 }
 
-static void recount(struct unsaved_writer *w)
+void unsaved_writer_resume(struct unsaved_writer *w)
 {
 	const int count = unsaved_count(data_of(w));
 
@@ -244,13 +253,6 @@ static void recount(struct unsaved_writer *w)
 	if (count != 0)
 		wake(w);
 	pthread_mutex_unlock(&w->mutex);
-}
-
-void unsaved_writer_resume(struct unsaved_writer *w)
-{
-	w->erasure_applied = mvcc_erasure(store_mvcc(w->store)).id;
-	w->whole_seen = mvcc_whole_revision(store_mvcc(w->store));
-	recount(w);
 }
 
 void unsaved_writer_flush(struct unsaved_writer *w)
@@ -318,7 +320,6 @@ void unsaved_writer_erase(struct unsaved_writer *w, struct span cuts, uint64_t i
 {
 	struct job job = {.kind = JOB_ERASE, .erasure = index};
 
-	w->erasure_applied = index;
 	pthread_mutex_lock(&w->mutex);
 	if (w->stored + w->queued > 0 && wake(w) == 0) {
 		writer_raw(&job.cuts, cuts.data, cuts.size);
@@ -336,7 +337,7 @@ void unsaved_writer_withdraw(struct unsaved_writer *w, uint64_t kept_mount)
 		if (all[i].kept_mount == kept_mount)
 			unsaved_remove(data_of(w), &all[i]);
 	free(all);
-	recount(w);
+	unsaved_writer_resume(w);
 }
 
 struct unsaved_counts unsaved_writer_counts(struct unsaved_writer *w)

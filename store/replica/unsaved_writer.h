@@ -21,8 +21,7 @@ struct unsaved_writer;
 struct unsaved_writer *store_unsaved(struct store *s);
 
 struct unsaved_writer *unsaved_writer_new(struct store *s);
-/* Counts the entries of earlier daemons, once the store is open, and before it applies any command.
- * It waits for the disk. */
+/* Counts the entries of earlier daemons, once the store is open. It waits for the disk. */
 void unsaved_writer_resume(struct unsaved_writer *w);
 /* Waits up to 30 seconds until the queue is empty. */
 void unsaved_writer_flush(struct unsaved_writer *w);

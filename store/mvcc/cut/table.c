@@ -403,6 +403,7 @@ void mvcc_cut(struct mvcc *m, struct span cuts)
 {
 	mvcc_raise_format(m, MVCC_FORMAT_10);
 	store_table(m, cuts, list_erases(cuts) ? m->writing.index : m->cuts.erasure);
+	erased_paths_add(m, cuts);
 }
 
 void mvcc_erase(struct mvcc *m, uint64_t id)

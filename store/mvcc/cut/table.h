@@ -34,4 +34,7 @@ bool cuts_hide_entries(const struct cuts *t, struct span dir, uint64_t revision)
 /* Returns true if one cut hides the directory's entries at all revisions in [from, until). */
 bool cuts_hide_entries_during(const struct cuts *t, struct span dir, uint64_t from, uint64_t until);
 
+/* Remembers the path that a list of cuts names, if any. Call it after adding them to the table. */
+void erased_paths_add(struct mvcc *m, struct span cuts);
+
 #endif

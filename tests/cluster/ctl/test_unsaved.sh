@@ -152,48 +152,41 @@ an_erasure_spares_a_later_entry_at_the_edge_of_its_revision() {
 	lose_lock $m1/quiet
 	eventually has_entries 3
 	for erase in ctl1 ctl2; do $erase compact $time quiet >/dev/null 2>&1; done
-	ls $m1 >/dev/null
-	has_entries 3
+	lose_directory last
+	eventually has_entries 4
 	ctl2 compact "$(revision)" quiet >/dev/null 2>&1
-	ls $m1 >/dev/null
-	has_entries 2
+	eventually has_entries 3
+	expect_output 'replaced compacted last/new' echo $(entry 8)
 }
 
-is_on_no_other_node() { ! grep -rqa $1 $d2 $d3; }
+is_on_no_other_node() { [ -z "$(grep -rla $1 $d2 $d3 2>&1)" ]; }
 
 # TEST: cluster_up 3 timeout=30s,writeback_idle=0
 an_erasure_that_comes_in_a_snapshot_deletes_only_its_entries() {
 	for name in spared erased; do
-		echo old-$name >$m1/$name
+		echo old >$m1/$name
 		echo current >$m1/$name
 		before=$(revision)
 		echo >>$m1/other
 		lose_lock $m1/$name
 		[ $name = erased ] || ctl2 compact $before $name >/dev/null 2>&1
 	done
-	eventually has_entries 2
+	lose_directory dir
+	mkdir $m1/dir
+	eventually has_entries 3
 	pid=$(cut -d' ' -f1 $d1/lock)
 	cp /proc/$pid/cmdline command
 	kill $pid
 	flock $d1/lock true
-	ctl2 compact now erased >/dev/null 2>&1
-	eventually is_on_no_other_node old-erased
+	for value in only-in-the-log clean; do ctl2 put dir/f $value >/dev/null; done
+	for name in erased dir; do ctl2 compact now $name >/dev/null 2>&1; done
+	eventually is_on_no_other_node only-in-the-log
 	xargs -0 -a command env >log 2>&1 &
 	trap 'umount $m1; wait' EXIT
 	eventually grep -q 'erased the unsaved file erased' log
+	eventually grep -q 'erased the unsaved file dir/new' log
 	grep -q snapshot log
 	expect_output spared entry 8
-}
-
-# After a crash, the node would not apply the erasure again.
-# TEST: cluster_up 2 timeout=30s,writeback_idle=0
-the_entries_are_gone_once_a_node_has_applied_the_erasure() {
-	lose_directory many 0 "$(seq 300)"
-	eventually has_entries 300
-	mkdir $m1/many
-	ctl2 compact now many >/dev/null 2>&1
-	ls $m1 >/dev/null
-	expect_output '' ls $d1/unsaved
 }
 
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
