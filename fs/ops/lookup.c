@@ -15,6 +15,7 @@
 #include "fs/writeback/held_save.h"
 #include "fs/writeback/renumber.h"
 #include "fs/writeback/revalidate.h"
+#include "fs/writeback/writeback.h"
 #include "fs/virtual/app_group.h"
 #include "fs/virtual/control.h"
 #include "fs/virtual/history.h"
@@ -156,6 +157,26 @@ static void lookup_temporary(struct request *rq, struct inode *found)
 	lookup_now(rq, 0);
 }
 
+static void lookup_after_outcome(struct request *rq, int error)
+{
+	inode_forget(&rq->fs->inodes, rq->inode, 1);
+	rq->inode = rq->lookup.dir;
+	lookup_now(rq, error);
+}
+
+/* The inode of an abandoned save has bytes that may never be stored. Its writer has got an error,
+ * and would take them for a success. So the LOOKUP waits for the outcome, and starts again. */
+static bool awaits_outcome(struct request *rq, struct inode *found)
+{
+	if (found->kind != INODE_FILE || writeback_state_of(found) != WRITEBACK_ABANDONED ||
+	    !request_lookup_was_fresh(rq) || rq->pid == rq->fs->replay_tid)
+		return false;
+	rq->lookup.dir = rq->inode;
+	rq->inode = found;
+	writeback_await(rq, lookup_after_outcome);
+	return true;
+}
+
 /* Records what the result of a LOOKUP means for the kernel's retry after ESTALE. */
 static void note_walk(struct request *rq, struct inode *found, int error)
 {
@@ -199,6 +220,10 @@ static void lookup_now(struct request *rq, int error)
 	if (!error && !found) {
 		found = revalidate_entry(rq, rq->name, &r, &rq->reply.attr);
 		permission_follow_since(rq->fs, found, revision);
+	}
+	if (!error && awaits_outcome(rq, found)) {
+		record_done(&r);
+		return;
 	}
 	if (!error && !rq->stale_dir.defers_refusal && stale_name_may_be_source(rq, found)) {
 		record_done(&r);

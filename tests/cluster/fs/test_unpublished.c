@@ -9,8 +9,10 @@
 #include "tests/lib/netns.h"
 #include "tests/lib/run.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -103,6 +105,80 @@ static void close_publishes_the_data_of_an_fsync_that_timed_out(void **state)
 	int other = start_others(c, node);
 	assert_int_equal(close(fd), 0);
 	assert_true(file_is(path("%s/f", c->nodes[other].mount), "new"));
+}
+
+struct first_read {
+	pthread_t thread;
+	char name[PATH_MAX], text[16];
+	int error;
+};
+
+/* Reads a file as soon as the quorum is back. */
+static void *read_after_outage(void *ctx)
+{
+	struct first_read *r = ctx;
+	int fd;
+
+	while ((fd = open(r->name, O_RDONLY | O_CLOEXEC)) < 0 && errno == ETIMEDOUT)
+		continue;
+	r->error = fd < 0 || read(fd, r->text, sizeof(r->text) - 1) < 0 ? errno : 0;
+	if (fd >= 0)
+		close(fd);
+	return NULL;
+}
+
+static int is_g(const struct dirent *e)
+{
+	return strcmp(e->d_name, "g") == 0;
+}
+
+/* Returns whether the first listing after an outage has the name g. */
+static void *lists_g_after_outage(void *dir)
+{
+	struct dirent **names;
+	int count;
+
+	while ((count = scandir(dir, &names, is_g, NULL)) < 0 && errno == ETIMEDOUT)
+		continue;
+	if (count > 0)
+		free(names[0]);
+	if (count >= 0)
+		free(names);
+	return count ? dir : NULL;
+}
+
+/* The manual tells a writer to wait for twice timeout=, and then to check the file. */
+static void the_writers_machine_does_not_show_a_save_that_has_expired(void **state)
+{
+	(void)state;
+	struct cluster *c = start_with_old_file("timeout=1s,writeback_idle=0");
+	int node = follower(c), fds[2];
+	static struct first_read reads[2];
+	for (int i = 0; i < 2; i++) {
+		snprintf(reads[i].name, PATH_MAX, "%s/%c", c->nodes[node].mount, "fg"[i]);
+		fds[i] = open(reads[i].name, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+		assert_int_equal(write(fds[i], "new", 3), 3);
+	}
+	for (int i = 1; i < NODES; i++)
+		node_pause(c, (node + i) % NODES);
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(close(fds[i]) == 0 ? 0 : errno, ETIMEDOUT);
+	nanosleep(&(struct timespec){.tv_sec = 2}, NULL);
+	pthread_t lister;
+	void *listed;
+	assert_int_equal(pthread_create(&lister, NULL, lists_g_after_outage, c->nodes[node].mount),
+			 0);
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(
+			pthread_create(&reads[i].thread, NULL, read_after_outage, &reads[i]), 0);
+	for (int i = 1; i < NODES; i++)
+		node_resume(c, (node + i) % NODES);
+	for (int i = 0; i < 2; i++)
+		pthread_join(reads[i].thread, NULL);
+	pthread_join(lister, &listed);
+	assert_null(listed);
+	assert_string_equal(reads[0].text, "old");
+	assert_int_equal(reads[1].error, ENOENT);
 }
 
 static void the_idle_timer_retries_a_writeback_after_an_outage(void **state)
@@ -667,6 +743,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(close_publishes_the_data_of_an_fsync_that_timed_out),
+		TEST(the_writers_machine_does_not_show_a_save_that_has_expired),
 		TEST(the_idle_timer_retries_a_writeback_after_an_outage),
 		TEST(a_truncation_that_timed_out_takes_effect_once),
 		TEST(a_write_that_timed_out_takes_effect_once),
