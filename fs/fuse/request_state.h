@@ -97,8 +97,8 @@ struct reply_wait {
 struct lookup_state {
 	/* For @watch, the store's revision before the directory's permissions were checked. */
 	uint64_t checked_revision;
-	struct inode
-		*dir; /* The directory, while rq->inode is a file whose writeback is awaited. */
+	/* The directory, while rq->inode is a file whose writeback is awaited. */
+	struct inode *dir;
 };
 
 /* OPEN of rq->inode. */
