@@ -197,18 +197,19 @@ static bool is_symlink(struct ctl *ctl, struct span key)
 	return link;
 }
 
-/* Returns whether the user has named the present. A time does not, even if it has the cluster's
+/* Finds out whether the user has named the present. A time does not, even if it has the cluster's
  * current revision, because saves may have been dropped since. */
-static bool is_present(struct ctl *ctl, uint64_t revision)
+static int check_present(struct ctl *ctl, uint64_t revision, bool *is_present)
 {
 	struct revision_arg arg;
-	uint64_t now;
+	uint64_t now = 0;
 
-	if (!revision_arg_parse(ctl->args[0], &arg) || arg.time_ns)
-		return false;
-	return !arg.revision ||
-	       (arg.revision == revision && revision_arg_resolve(ctl, "now", &now) == CTL_DONE &&
-		now == revision);
+	*is_present = revision_arg_parse(ctl->args[0], &arg) && !arg.time_ns;
+	if (!*is_present || !arg.revision)
+		return CTL_DONE;
+	const int status = revision_arg_resolve(ctl, "now", &now);
+	*is_present = arg.revision == revision && revision == now;
+	return status;
 }
 
 int ctl_compact_path(struct ctl *ctl, uint64_t revision)
@@ -232,6 +233,9 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 			"%.300s is a symbolic link: give the path of its target, or delete "
 			"the link first to erase its own history",
 			ctl->args[1]);
+	bool takes_all;
+	if ((status = check_present(ctl, revision, &takes_all)) != CTL_DONE)
+		return status;
 	if ((status = old_names_find(ctl, r.key, &renamed)) != CTL_DONE) {
 		writer_free(&renamed);
 		return status;
@@ -241,7 +245,6 @@ int ctl_compact_path(struct ctl *ctl, uint64_t revision)
 	r.renamed = (struct span){0};
 	writer_free(&renamed);
 	const bool is_planned = !error && !call.response.error;
-	const bool takes_all = !error && is_present(ctl, revision);
 	struct writer cuts = {0};
 	if (is_planned && takes_all) {
 		cuts_name_all_revisions(call.response.text, &cuts);

@@ -107,6 +107,9 @@ static void close_publishes_the_data_of_an_fsync_that_timed_out(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[other].mount), "new"));
 }
 
+/* Each attempt waits for timeout=1s. */
+#define ATTEMPTS_MAX (CLUSTER_WAIT_MS / 1000)
+
 struct first_read {
 	pthread_t thread;
 	char name[PATH_MAX], text[16];
@@ -117,9 +120,10 @@ struct first_read {
 static void *read_after_outage(void *ctx)
 {
 	struct first_read *r = ctx;
-	int fd;
+	int fd, attempts = 0;
 
-	while ((fd = open(r->name, O_RDONLY | O_CLOEXEC)) < 0 && errno == ETIMEDOUT)
+	while ((fd = open(r->name, O_RDONLY | O_CLOEXEC)) < 0 && errno == ETIMEDOUT &&
+	       ++attempts < ATTEMPTS_MAX)
 		continue;
 	r->error = fd < 0 || read(fd, r->text, sizeof(r->text) - 1) < 0 ? errno : 0;
 	if (fd >= 0)
@@ -136,9 +140,10 @@ static int is_g(const struct dirent *e)
 static void *lists_g_after_outage(void *dir)
 {
 	struct dirent **names;
-	int count;
+	int count, attempts = 0;
 
-	while ((count = scandir(dir, &names, is_g, NULL)) < 0 && errno == ETIMEDOUT)
+	while ((count = scandir(dir, &names, is_g, NULL)) < 0 && errno == ETIMEDOUT &&
+	       ++attempts < ATTEMPTS_MAX)
 		continue;
 	if (count > 0)
 		free(names[0]);
