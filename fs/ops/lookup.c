@@ -164,12 +164,25 @@ static void lookup_after_outcome(struct request *rq, int error)
 	lookup_now(rq, error);
 }
 
-/* The inode of an abandoned save has bytes that may never be stored. Its writer has got an error,
- * and would take them for a success. So the LOOKUP waits for the outcome, and starts again. */
-static bool awaits_outcome(struct request *rq, struct inode *found)
+/* Returns whether a new file has lost its name since find_name, as when its save is dropped. */
+static bool has_lost_name(const struct request *rq, const struct inode *found)
 {
-	if (found->kind != INODE_FILE || writeback_state_of(found) != WRITEBACK_ABANDONED ||
-	    !request_lookup_was_fresh(rq) || rq->pid == rq->fs->replay_tid)
+	struct inode *n = inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
+	const bool has_name = n == found;
+
+	inode_put(&rq->fs->inodes, n);
+	return !has_name;
+}
+
+/* The inode of an abandoned save has bytes that may never be stored. Its writer has got an error,
+ * and would take them for a success. So the LOOKUP waits for the outcome, and starts again.
+ * `is_new` says that find_name has taken the inode from this mount's new files. */
+static bool awaits_outcome(struct request *rq, struct inode *found, bool is_new)
+{
+	if (found->kind != INODE_FILE || rq->pid == rq->fs->replay_tid)
+		return false;
+	const bool is_undecided = writeback_is_abandoned(found) && request_lookup_was_fresh(rq);
+	if (!is_undecided && !(is_new && has_lost_name(rq, found)))
 		return false;
 	rq->lookup.dir = rq->inode;
 	rq->inode = found;
@@ -203,6 +216,7 @@ static void lookup_now(struct request *rq, int error)
 
 	if (!error)
 		error = find_name(rq, &r, &found);
+	const bool is_new = found && found->kind == INODE_FILE && !found->file.version;
 	/* A stale path's ESTALE was deferred to the next request, but none follows: check again. */
 	if (error == -ENOENT && rq->stale_dir.defers_refusal) {
 		rq->stale_dir.defers_refusal = false;
@@ -221,7 +235,7 @@ static void lookup_now(struct request *rq, int error)
 		found = revalidate_entry(rq, rq->name, &r, &rq->reply.attr);
 		permission_follow_since(rq->fs, found, revision);
 	}
-	if (!error && awaits_outcome(rq, found)) {
+	if (!error && awaits_outcome(rq, found, is_new)) {
 		record_done(&r);
 		return;
 	}

@@ -413,8 +413,10 @@ static int error_for_programs(const struct inode *n, int error)
  * the writers have already got a timeout, and may have closed the file. */
 static bool has_waiting_request(const struct request *rq, const struct flight *flight)
 {
-	return rq->inode->writeback.waiting ||
-	       (flight->standby && !(rq->writeback_wait.joined && rq->writeback_wait.only_waits));
+	for (const struct request *w = rq->inode->writeback.waiting; w; w = w->queue.next)
+		if (!w->writeback_wait.only_waits)
+			return true;
+	return flight->standby && !(rq->writeback_wait.joined && rq->writeback_wait.only_waits);
 }
 
 /* Releases n->file.lock, and returns the requests that were queued behind the command. */
@@ -776,6 +778,19 @@ static void queue_behind_writeback(struct request *rq)
 	rq->writeback_wait.joined = false;
 	rq->queue.next = n->writeback.waiting;
 	n->writeback.waiting = rq;
+}
+
+bool writeback_is_abandoned(struct inode *n)
+{
+	enum writeback_state state = writeback_state_of(n);
+
+	/* settle_writeback holds the lock while an abandoned save is failed but not yet dropped. */
+	if (state == WRITEBACK_FAILED) {
+		pthread_mutex_lock(&n->file.lock);
+		state = writeback_state_of(n);
+		pthread_mutex_unlock(&n->file.lock);
+	}
+	return state == WRITEBACK_ABANDONED;
 }
 
 void writeback_await(struct request *rq, request_step *next)

@@ -98,6 +98,9 @@ void writeback_file_closed(struct fs *fs, struct inode *n);
 /* Calls `next` once rq->inode has no writeback in flight. After -ETIMEDOUT, -EINTR or -ESHUTDOWN
  * the outcome is unknown, and the writeback may still be in flight. */
 void writeback_await(struct request *rq, request_step *next);
+/* Returns whether the file has an abandoned save, which may never be stored. If that save is just
+ * being dropped, this waits for the drop. The caller does not hold n->file.lock. */
+bool writeback_is_abandoned(struct inode *n);
 /* Marks the file as deleted: it is never written back again, but open descriptors keep its content.
  * Returns the reservation of a new file's name, which the caller must release, or 0. The
  * caller holds n->file.lock. */

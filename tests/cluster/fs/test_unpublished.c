@@ -4,6 +4,7 @@
  * An outage kills or pauses all nodes but the writer's, and timeout=1s makes its calls fail
  * quickly. A command that has timed out may still commit, or may expire. writeback_idle= sets the
  * timer that publishes open files, and 0 turns it off. */
+#include "base/clock.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -107,8 +108,13 @@ static void close_publishes_the_data_of_an_fsync_that_timed_out(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[other].mount), "new"));
 }
 
-/* Each attempt waits for timeout=1s. */
-#define ATTEMPTS_MAX (CLUSTER_WAIT_MS / 1000)
+/* After a long outage, calls time out immediately. So the attempts are bounded by time. */
+static bool may_try_again(int64_t began_ns)
+{
+	return errno == ETIMEDOUT && (clock_mono_ns() - began_ns) / 1000000 < CLUSTER_WAIT_MS;
+}
+
+#define READERS 6
 
 struct first_read {
 	pthread_t thread;
@@ -120,10 +126,10 @@ struct first_read {
 static void *read_after_outage(void *ctx)
 {
 	struct first_read *r = ctx;
-	int fd, attempts = 0;
+	const int64_t began_ns = clock_mono_ns();
+	int fd;
 
-	while ((fd = open(r->name, O_RDONLY | O_CLOEXEC)) < 0 && errno == ETIMEDOUT &&
-	       ++attempts < ATTEMPTS_MAX)
+	while ((fd = open(r->name, O_RDONLY | O_CLOEXEC)) < 0 && may_try_again(began_ns))
 		continue;
 	r->error = fd < 0 || read(fd, r->text, sizeof(r->text) - 1) < 0 ? errno : 0;
 	if (fd >= 0)
@@ -140,10 +146,10 @@ static int is_g(const struct dirent *e)
 static void *lists_g_after_outage(void *dir)
 {
 	struct dirent **names;
-	int count, attempts = 0;
+	const int64_t began_ns = clock_mono_ns();
+	int count;
 
-	while ((count = scandir(dir, &names, is_g, NULL)) < 0 && errno == ETIMEDOUT &&
-	       ++attempts < ATTEMPTS_MAX)
+	while ((count = scandir(dir, &names, is_g, NULL)) < 0 && may_try_again(began_ns))
 		continue;
 	if (count > 0)
 		free(names[0]);
@@ -158,9 +164,11 @@ static void the_writers_machine_does_not_show_a_save_that_has_expired(void **sta
 	(void)state;
 	struct cluster *c = start_with_old_file("timeout=1s,writeback_idle=0");
 	int node = follower(c), fds[2];
-	static struct first_read reads[2];
+	/* The old file and the new one each have several readers. */
+	static struct first_read reads[READERS];
+	for (int i = 0; i < READERS; i++)
+		snprintf(reads[i].name, PATH_MAX, "%s/%c", c->nodes[node].mount, "fg"[i % 2]);
 	for (int i = 0; i < 2; i++) {
-		snprintf(reads[i].name, PATH_MAX, "%s/%c", c->nodes[node].mount, "fg"[i]);
 		fds[i] = open(reads[i].name, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 		assert_int_equal(write(fds[i], "new", 3), 3);
 	}
@@ -173,17 +181,19 @@ static void the_writers_machine_does_not_show_a_save_that_has_expired(void **sta
 	void *listed;
 	assert_int_equal(pthread_create(&lister, NULL, lists_g_after_outage, c->nodes[node].mount),
 			 0);
-	for (int i = 0; i < 2; i++)
+	for (int i = 0; i < READERS; i++)
 		assert_int_equal(
 			pthread_create(&reads[i].thread, NULL, read_after_outage, &reads[i]), 0);
 	for (int i = 1; i < NODES; i++)
 		node_resume(c, (node + i) % NODES);
-	for (int i = 0; i < 2; i++)
+	for (int i = 0; i < READERS; i++)
 		pthread_join(reads[i].thread, NULL);
 	pthread_join(lister, &listed);
 	assert_null(listed);
-	assert_string_equal(reads[0].text, "old");
-	assert_int_equal(reads[1].error, ENOENT);
+	for (int i = 0; i < READERS; i++) {
+		assert_int_equal(reads[i].error, i % 2 ? ENOENT : 0);
+		assert_string_equal(reads[i].text, i % 2 ? "" : "old");
+	}
 }
 
 static void the_idle_timer_retries_a_writeback_after_an_outage(void **state)
