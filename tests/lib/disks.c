@@ -15,14 +15,16 @@
 
 /* The nodes derive their limits from the size of the disk, so an image is only as much larger as
  * its file system needs. mkfs.xfs makes one below 300 MB only with --unsupported. btrfs adds and
- * removes 16 MiB for metadata at any time, unless small files keep that space in use. */
+ * removes 16 MiB for metadata at any time. So small files make it add that space, and half of them
+ * keep it in use. The others are deleted, or it would soon add 16 MiB more. */
 static const struct file_system {
 	const char *type, *make, *prepare, *grow;
 	int overhead_megabytes, megabytes_min;
 } file_systems[] = {
 	{"ext4", "mkfs.ext4 -q -m 0 -b 4096", ":", "resize2fs $loop", 7, 20},
 	{"xfs", "mkfs.xfs -q --unsupported", ":", "xfs_growfs $d", 7, 20},
-	{"btrfs", "mkfs.btrfs -q -m single", "head -c 8M /dev/zero | split -b 2000",
+	{"btrfs", "mkfs.btrfs -q -m single",
+	 "head -c 8M /dev/zero | split -b 2000; sync -f .; ls x* | head -n 2000 | xargs rm",
 	 "btrfs filesystem resize max $d", 26, 48},
 };
 
