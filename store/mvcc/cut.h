@@ -171,8 +171,9 @@ struct erased_path {
 	uint64_t index, revision; /* The erasure's log index, and the store's revision then. */
 	struct span cut;          /* A list of only that cut. */
 };
-/* Calls `fn` for each of them, in no particular order. */
-void mvcc_each_erased_path(struct mvcc *m, void (*fn)(void *ctx, const struct erased_path *e),
-			   void *ctx);
+/* Calls `fn` for each of them, in no particular order. If one can't be read, it continues with the
+ * others, and returns a negative errno. */
+int mvcc_each_erased_path(struct mvcc *m, void (*fn)(void *ctx, const struct erased_path *e),
+			  void *ctx);
 
 #endif

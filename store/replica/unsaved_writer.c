@@ -165,7 +165,12 @@ static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, u
 
 	l.count = unsaved_list(l.data, &l.all);
 	if (!cuts) {
-		mvcc_each_erased_path(store_mvcc(w->store), erase_path, &l);
+		const int error = mvcc_each_erased_path(store_mvcc(w->store), erase_path, &l);
+		if (error)
+			log_error(
+				"cannot read which paths were erased: %s; look for their files in "
+				"`tallyctl unsaved`",
+				strerror(-error));
 		mvcc_cuts_below(store_mvcc(w->store), span_of_string(""), &table);
 	}
 	for (int i = l.count; i-- > 0;)

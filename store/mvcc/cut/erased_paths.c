@@ -8,6 +8,7 @@
 
 #include "store/mvcc/internal.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -36,14 +37,19 @@ void erased_paths_add(struct mvcc *m, struct span cuts)
 	writer_free(&value);
 }
 
-void mvcc_each_erased_path(struct mvcc *m, void (*fn)(void *ctx, const struct erased_path *e),
-			   void *ctx)
+int mvcc_each_erased_path(struct mvcc *m, void (*fn)(void *ctx, const struct erased_path *e),
+			  void *ctx)
 {
+	int failure = 0;
+
 	for (unsigned slot = 0; slot < SLOTS; slot++) {
 		char name[NAME_BYTES];
 		void *value;
 		size_t size;
-		if (mvcc_get_meta(m, name_of(slot, name), &value, &size) != 0)
+		const int error = mvcc_get_meta(m, name_of(slot, name), &value, &size);
+		if (error && error != -ENOENT)
+			failure = error;
+		if (error)
 			continue;
 		struct reader r = reader_over(value, size);
 		struct erased_path e = {.index = reader_u64(&r)};
@@ -52,4 +58,5 @@ void mvcc_each_erased_path(struct mvcc *m, void (*fn)(void *ctx, const struct er
 		fn(ctx, &e);
 		free(value);
 	}
+	return failure;
 }
