@@ -83,11 +83,15 @@ static bool about_decode(struct reader *r, struct unsaved *u)
 	return reader_done(r);
 }
 
-/* A damaged entry is still listed, because its content may be intact. */
-static void read_entry(const char *data, const char *id, struct unsaved *u)
+/* A damaged entry is still listed, because its content may be intact. A lack of descriptors or
+ * memory is an error instead, since an erasure would skip that entry. */
+static int read_entry(const char *data, const char *id, struct unsaved *u)
 {
 	char path[DATADIR_PATH_BYTES], about[ABOUT_BYTES_MAX];
 	const int fd = open(path_of(data, id, "about", path), O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM))
+		return -errno;
 	const ssize_t size = fd < 0 ? -1 : read(fd, about, sizeof(about));
 	struct reader r = reader_over(about, size > 0 ? (size_t)size : 0);
 
@@ -96,6 +100,7 @@ static void read_entry(const char *data, const char *id, struct unsaved *u)
 	memcpy(u->id, id, sizeof(u->id));
 	if (fd >= 0)
 		close(fd);
+	return 0;
 }
 
 static int remove_entry(const char *data, const char *id)
@@ -161,18 +166,18 @@ static int scan(const char *data, struct writer *entries)
 {
 	char path[DATADIR_PATH_BYTES];
 	DIR *dir = opendir(path_of(data, "", "", path));
-	int count = 0;
+	int count = 0, error = 0;
 
 	if (!dir)
 		return errno == ENOENT ? 0 : -errno;
-	for (const struct dirent *e; (e = readdir(dir));) {
+	for (const struct dirent *e; !error && (e = readdir(dir));) {
 		count += is_id(e->d_name);
 		if (entries && is_id(e->d_name))
-			read_entry(data, e->d_name,
-				   writer_reserve(entries, sizeof(struct unsaved)));
+			error = read_entry(data, e->d_name,
+					   writer_reserve(entries, sizeof(struct unsaved)));
 	}
 	closedir(dir);
-	return count;
+	return error ? error : count;
 }
 
 int unsaved_count(const char *data)
@@ -196,6 +201,8 @@ int unsaved_list(const char *data, struct unsaved **out)
 		qsort(entries.data, (size_t)count, sizeof(**out), compare_times);
 	if (count >= 0)
 		*out = (void *)entries.data;
+	else
+		writer_free(&entries);
 	return count;
 }
 

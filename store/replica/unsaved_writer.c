@@ -34,6 +34,7 @@ struct job {
 struct unsaved_writer {
 	struct store *store;
 	uint64_t erasure_seen; /* The last mvcc_erasure that the thread has looked for. */
+	int erasure_error;     /* Why the thread must look for it again, or 0. */
 	pthread_mutex_t mutex; /* This guards the other fields. */
 	pthread_cond_t changed;
 	STAILQ_HEAD(, job) jobs; /* The first job stays here while it runs. */
@@ -129,6 +130,7 @@ struct listed {
 	const char *data;
 	struct unsaved *all;
 	int count;
+	int error; /* The error of a removal that has failed. */
 };
 
 /* Removes the entry `i` from the disk and from the list, whose last entry takes its place. */
@@ -138,8 +140,7 @@ static void erase_entry(struct listed *l, int i)
 	const int error = unsaved_remove(l->data, u);
 
 	if (error)
-		log_error("cannot erase the unsaved file %s (%s): %s", u->key, u->id,
-			  strerror(-error));
+		l->error = error;
 	else
 		log_info("erased the unsaved file %s (%s)", u->key, u->id);
 	l->all[i] = l->all[--l->count];
@@ -157,20 +158,17 @@ static void erase_path(void *listed, const struct erased_path *e)
 }
 
 /* Removes the entries from before the erasure `index` that `cuts` cover. If that is NULL, the
- * store's cuts and erased paths decide, which also show erasures that came in a snapshot. */
-static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, uint64_t index)
+ * store's cuts and erased paths decide, which also show erasures that came in a snapshot.
+ * Returns an error if such an entry may be left. */
+static int erase_entries(struct unsaved_writer *w, const struct writer *cuts, uint64_t index)
 {
 	struct listed l = {.data = data_of(w)};
 	struct writer table = {0};
 
 	l.count = unsaved_list(l.data, &l.all);
-	if (!cuts) {
-		const int error = mvcc_each_erased_path(store_mvcc(w->store), erase_path, &l);
-		if (error)
-			log_error(
-				"cannot read which paths were erased: %s; look for their files in "
-				"`tallyctl unsaved`",
-				strerror(-error));
+	int error = MIN(l.count, 0);
+	if (!cuts && !error) {
+		error = mvcc_each_erased_path(store_mvcc(w->store), erase_path, &l);
 		mvcc_cuts_below(store_mvcc(w->store), span_of_string(""), &table);
 	}
 	for (int i = l.count; i-- > 0;)
@@ -180,6 +178,24 @@ static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, u
 			erase_entry(&l, i);
 	writer_free(&table);
 	free(l.all);
+	return error ? error : l.error;
+}
+
+/* Runs the job `j` if it is an erasure. Then it looks for all erasures, if the store has a new one
+ * or an attempt has failed. So a failed one is repeated with each recount. */
+static void apply_erasures(struct unsaved_writer *w, const struct job *j)
+{
+	int error = j && j->kind == JOB_ERASE ? erase_entries(w, &j->cuts, j->erasure) : 0;
+	const uint64_t erasure = mvcc_erasure(store_mvcc(w->store)).id;
+
+	if (error || w->erasure_error || erasure != w->erasure_seen)
+		error = erase_entries(w, NULL, erasure);
+	if (error && error != w->erasure_error)
+		log_error("cannot erase unsaved files: %s; check %s/unsaved, which may still hold "
+			  "erased data",
+			  strerror(-error), data_of(w));
+	w->erasure_seen = erasure;
+	w->erasure_error = error;
 }
 
 /* Runs the first job, if any, and counts the entries. It releases the mutex meanwhile. */
@@ -191,12 +207,7 @@ static void work(struct unsaved_writer *w)
 	const bool is_refused = j && j->kind == JOB_ADD && write_entry(data_of(w), j) != 0;
 	if (j && j->kind == JOB_REMOVE)
 		remove_entry(data_of(w), &j->entry);
-	if (j && j->kind == JOB_ERASE)
-		erase_entries(w, &j->cuts, j->erasure);
-	const uint64_t erasure = mvcc_erasure(store_mvcc(w->store)).id;
-	if (erasure != w->erasure_seen)
-		erase_entries(w, NULL, erasure);
-	w->erasure_seen = erasure;
+	apply_erasures(w, j);
 	const int count = unsaved_count(data_of(w));
 	pthread_mutex_lock(&w->mutex);
 	w->refused = (count == 0 && w->stored > 0 ? 0 : w->refused) + is_refused;
@@ -220,7 +231,8 @@ static void *run(void *ctx)
 		work(w);
 		if (!w->ending && STAILQ_EMPTY(&w->jobs))
 			cond_wait_until(&w->changed, &w->mutex,
-					w->stored ? clock_mono_ns() + RECOUNT_NS : INT64_MAX);
+					w->stored || w->erasure_error ? clock_mono_ns() + RECOUNT_NS
+								      : INT64_MAX);
 	}
 	pthread_mutex_unlock(&w->mutex);
 	return NULL;

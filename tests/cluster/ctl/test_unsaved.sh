@@ -113,6 +113,35 @@ an_erasure_deletes_the_entries_of_its_path() {
 }
 
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
+an_erasure_is_repeated_until_its_entries_are_deleted() {
+	pid=$(cut -d' ' -f1 $d1/lock)
+	for name in spared unlisted stuck; do
+		echo old >$m1/$name
+		lose_lock $m1/$name
+	done
+	eventually has_entries 3
+
+	# The pause keeps the daemon from seeing that it has no entries.
+	kill -STOP $pid
+	mv $d1/unsaved $d1/entries
+	ln -s lock $d1/unsaved
+	kill -CONT $pid
+	ctl2 compact now unlisted >/dev/null 2>&1
+	eventually grep -q 'cannot erase unsaved files: Not a directory' /proc/$pid/fd/2
+	ln -sfT entries $d1/unsaved
+	eventually has_entries 2
+
+	obstacle=$d1/entries/$(ctl1 unsaved | grep stuck | cut -d' ' -f1)/content
+	rm $obstacle
+	mkdir -p $obstacle/inside
+	ctl2 compact now stuck >/dev/null 2>&1
+	eventually grep -q 'cannot erase unsaved files: Directory not empty' /proc/$pid/fd/2
+	rmdir $obstacle/inside
+	eventually has_entries 1
+	expect_output spared entry 8
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
 an_erasure_spares_the_entries_from_after_its_revision() {
 	for erase in ctl1 ctl2; do
 		mkdir $m1/$erase
