@@ -449,7 +449,7 @@ static struct replay_name name_at(struct fs *fs, const struct split_path *p, str
 	if (mvcc_get(fs->mvcc, key, rev, &r) == 0) {
 		n.ino = r.ino;
 		n.mode = r.mode;
-		n.nlink = r.nlink;
+		n.has_other_links = !S_ISDIR(r.mode) && r.nlink > 1;
 	}
 	record_done(&r);
 	n.parent = p->parent;
@@ -609,8 +609,9 @@ static void replay_on_inodes(struct inotify *i, uint64_t ino, uint64_t revision,
 
 	for (size_t k = 0; k < count; k++) {
 		struct inode *n = all[k];
-		if (n->type == S_IFREG && n->dentry.notified_revision < revision &&
-		    inode_lookups(t, n) && !event_thread_stopping(i->event_thread)) {
+		if ((n->type == S_IFREG || what == REMOVE) &&
+		    n->dentry.notified_revision < revision && inode_lookups(t, n) &&
+		    !event_thread_stopping(i->event_thread)) {
 			inode_note_notified(n, revision);
 			/* A file that has lost only one of its names gets IN_ATTRIB. */
 			bool survives = what == REMOVE && !revalidate_is_deleted(i->fs, n);

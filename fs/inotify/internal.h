@@ -21,7 +21,7 @@ struct replay_name {
 	const char *name;
 	uint64_t ino; /* The inode number of the file, or 0 if the name did not exist. */
 	uint32_t mode;
-	uint32_t nlink; /* The number of names that the file had before the change. */
+	bool has_other_links; /* True if the file had more names before the change. */
 	bool looked_up;
 	/* The inode number of the directory that a LOOKUP has found in the way, or 0. */
 	uint64_t obstacle;

@@ -19,7 +19,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 /* A call may use a dentry for this long after its LOOKUP. */
@@ -122,12 +121,31 @@ static struct found replay_inode(struct fs *fs, struct inode *parent, const stru
 		pthread_mutex_lock(&f.inode->file.lock);
 		file_stat(&f.inode->file, &f.st);
 		pthread_mutex_unlock(&f.inode->file.lock);
-		/* The count of an older or a newer version could make an unlink look like that of
-		 * the last name, which would end the watches. */
-		f.st.st_nlink = MAX(r.nlink, n->nlink);
+		f.st.st_nlink = r.nlink; /* The inode may be of another version. */
 	}
 	record_done(&r);
 	return f;
+}
+
+/* Returns a new inode that is no file of the store, with its lookup count raised. */
+static struct found dummy_inode(struct fs *fs, mode_t type)
+{
+	struct found f = {
+		.inode = inode_new(&fs->inodes, INODE_VERSIONS, type, span_of_string(""), 0)};
+
+	attr_synthetic(f.inode->number, type | 0700, &f.st);
+	f.st.st_uid = geteuid();
+	f.st.st_gid = getegid();
+	return f;
+}
+
+/* Returns whether the replay removes `n`, which is not the last name of its file. It is then shown
+ * a dummy. On the real inode, the kernel would end the watches if its own link count reached 0, and
+ * that count is out of our hands: a program's stat(2) replaces it, and an invalidation makes the
+ * kernel ignore the one in a LOOKUP's reply. The file's inodes get their events afterwards. */
+static bool removes_other_link(const struct event_replay *s, const struct replay_name *n)
+{
+	return n->has_other_links && n->ino != s->ino;
 }
 
 static bool is_replayed_name(struct fs *fs, const struct replay_name *n, fuse_ino_t parent,
@@ -219,7 +237,8 @@ static bool is_in_use(const struct inode *n)
 
 /* Returns whether the answer to the replay's LOOKUP would make the kernel drop a dentry that a
  * program has just got. mount(2) fails with ENOENT if that happens to its source. */
-static bool would_drop_used_dentry(struct fs *fs, struct inode *parent, const struct replay_name *n)
+static bool would_drop_used_dentry(struct fs *fs, struct inode *parent,
+				   const struct event_replay *s, const struct replay_name *n)
 {
 	struct inode **all, *answer = NULL;
 	uint64_t ino = entry_ino(fs, parent, n->name);
@@ -227,7 +246,7 @@ static bool would_drop_used_dentry(struct fs *fs, struct inode *parent, const st
 
 	if (ino == 0 || (ino == n->ino && S_ISDIR(n->mode)))
 		return false;
-	if (ino == n->ino)
+	if (ino == n->ino && !removes_other_link(s, n))
 		answer = kernel_inode_of_file(fs, ino);
 	size_t count = inodes_of(&fs->inodes, ino, &all);
 	if (count == 0) {
@@ -276,7 +295,7 @@ static uint64_t leaving_dir(struct fs *fs, struct inode *parent, const char *nam
 static bool must_wait(struct fs *fs, struct inode *parent, const struct event_replay *s,
 		      struct replay_name *n)
 {
-	if (would_drop_used_dentry(fs, parent, n))
+	if (would_drop_used_dentry(fs, parent, s, n))
 		return true;
 	n->obstacle = s->evictions > 0 ? obstacle_of(fs, parent, s, n) : 0;
 	/* The eviction waits for the parent's lock, and so for the end of the rename. */
@@ -332,10 +351,7 @@ static void lookup_scratch(fuse_req_t req, fuse_ino_t parent, const char *name)
 	struct found f = {0};
 
 	if (only && parent == FUSE_ROOT_ID) {
-		f.inode = inode_new(&fs->inodes, INODE_VERSIONS, S_IFDIR, span_of_string(""), 0);
-		attr_synthetic(f.inode->number, S_IFDIR | 0700, &f.st);
-		f.st.st_uid = geteuid();
-		f.st.st_gid = getegid();
+		f = dummy_inode(fs, S_IFDIR);
 	} else if (only && is_replayed_name(fs, &s->name, parent, name)) {
 		s->name.looked_up = true;
 		f.inode = only;
@@ -389,7 +405,9 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 	}
 	if (n) {
 		n->looked_up = true;
-		if (n->ino)
+		if (removes_other_link(s, n))
+			f = dummy_inode(fs, S_IFREG);
+		else if (n->ino)
 			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode,
 					 s->new_name.name ? REPLAYS_RENAME : REPLAYS_OTHER_CALL);
 		if (f.inode && (n == &s->name || fs->kernel.rename_unlinks))
@@ -527,6 +545,19 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 	request_end(rq);
 }
 
+/* Reads the attributes of `n` with the file's current link count. The kernel always accepts those
+ * of a SETATTR, and an older count could keep the removal of the last name from ending watches. */
+static void stat_with_current_links(struct fs *fs, struct inode *n, struct stat *st)
+{
+	struct record r = {0};
+
+	pthread_mutex_lock(&n->file.lock);
+	file_stat(&n->file, st);
+	pthread_mutex_unlock(&n->file.lock);
+	st->st_nlink = file_newest_record(fs->mvcc, n->ino, &r) == 0 ? r.nlink : 1;
+	record_done(&r);
+}
+
 /* The replay's SETATTR changes nothing, and gets the current attributes, uncached. */
 static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int set,
 			      struct fuse_file_info *file)
@@ -550,9 +581,7 @@ static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 	}
 	struct request *rq = request_new(fs, req);
 	if (is_replayed) {
-		pthread_mutex_lock(&n->file.lock);
-		file_stat(&n->file, &st);
-		pthread_mutex_unlock(&n->file.lock);
+		stat_with_current_links(fs, n, &st);
 		request_attr(rq, &st, 0);
 	} else {
 		request_reply(rq, -ESTALE);

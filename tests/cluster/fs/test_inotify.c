@@ -379,7 +379,8 @@ static void assert_all_versions_get_events(struct world *x, const char *by)
 	assert_each_watch_gets(x, by, "mv d/f d/g", "move_self", "moved_to:g ");
 	run_in(by, "ln d/g d/f && rm d/g && mv d/f d/g");
 	collect_events(x);
-	assert_false(contains(&x->w, "delete_self"));
+	if (contains(&x->w, "delete_self"))
+		cluster_fail("%s: a watch has ended although the file exists: %s", by, x->w.seen);
 	assert_each_watch_gets(x, by, "rm d/g", "delete_self", "delete:g ");
 	watch_three_versions(x);
 	assert_each_watch_gets(x, by, "sed -i s/9/0/ d/f", "delete_self", "moved_to:f ");
@@ -427,6 +428,53 @@ static void a_late_replay_ends_no_watch_on_a_file_that_survives(void **state)
 	run_in(x.there, "ln d/f e/g && rm d/f && mv e/g d/f");
 	node_resume(x.c, /*i=*/0);
 	assert_each_watch_gets(&x, x.there, "echo more >> d/f", "close_write", "close_write:f ");
+	close_watch(&x);
+}
+
+#define LINK_ROUNDS 40
+
+/* The watched inodes are of versions with one link. A change invalidates them, and the kernel then
+ * ignores the link count in a LOOKUP that is under way. */
+static void a_watch_outlasts_the_other_links_of_its_file(void **state)
+{
+	struct world x;
+
+	(void)state;
+	start_and_watch_d(&x, "inotify,consistency=serial");
+	for (int round = 0; round < LINK_ROUNDS; round++) {
+		watch_three_versions(&x);
+		x.w.size = 0;
+		run_in(x.there,
+		       "cd d && ln f g && rm f && mv g f && ln f g && : > h && mv h g && rm g");
+		collect_events(&x);
+		if (contains(&x.w, "delete_self") || !contains(&x.w, "delete:f "))
+			cluster_fail("round %d must delete only names: %s", round, x.w.seen);
+		assert_each_watch_gets(&x, x.there, "rm d/f", "delete_self", "delete:f ");
+	}
+	close_watch(&x);
+}
+
+/* The watched inode is of a version with two links, which the kernel must not go by. */
+static void a_watch_ends_with_the_last_link_of_its_file(void **state)
+{
+	struct world x;
+
+	(void)state;
+	start_and_watch_d(&x, "inotify,consistency=serial");
+	for (int round = 0; round < LINK_ROUNDS; round++) {
+		run_in(x.there,
+		       round % 2 ? "echo 1 > d/f && ln d/f d/g" : "mkfifo d/f && ln d/f d/g");
+		collect_events(&x);
+		x.w.size = 0;
+		watcher_add(&x.w, 1, path("%s/d/f", x.here));
+		run_in(x.there, "rm d/g");
+		collect_events(&x);
+		assert_true(contains(&x.w, "1.attrib ") && !contains(&x.w, "delete_self"));
+		run_in(x.there, "rm d/f");
+		collect_events(&x);
+		if (occurrences(x.w.seen, "1.delete_self ") != 1)
+			cluster_fail("round %d needs one delete_self: %s", round, x.w.seen);
+	}
 	close_watch(&x);
 }
 
@@ -765,6 +813,8 @@ int main(void)
 		TEST(a_watch_on_an_old_version_gets_each_later_event_once),
 		TEST(a_watch_on_an_old_version_gets_events_on_a_serial_kept_mount),
 		TEST(a_late_replay_ends_no_watch_on_a_file_that_survives),
+		TEST(a_watch_outlasts_the_other_links_of_its_file),
+		TEST(a_watch_ends_with_the_last_link_of_its_file),
 		TEST(a_file_is_watched_without_its_directory),
 		TEST(a_watch_follows_a_remote_rename_of_its_parent),
 		TEST(changes_by_tallyctl_raise_events),
