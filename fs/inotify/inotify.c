@@ -53,6 +53,8 @@ struct inotify {
 	struct exec_gate exec_gate;
 	/* Only the replay thread uses the fields below. */
 	struct deleted_dir *deleted_dir;
+	struct writer unlinked; /* The inode number (u64) of each file that has lost a name. */
+	uint64_t postponed_at;  /* The revision of those two, or 0 if nothing is postponed. */
 	/* The writable clone of a read-only mount, or -1. It lasts for one batch of events. */
 	int clone;
 	/* The old path of the last directory whose rename was replayed, and that revision. */
@@ -638,6 +640,14 @@ static bool moved_with_directory(struct fs *fs, const struct mvcc_event *e)
 		       entry_parent_at(fs, e->to, e->rev.main);
 }
 
+/* A file that survives an unlink has a record in the same revision (store/apply/link.c), which may
+ * come later. Its event keeps the removal from ending the watches, even if the file is gone now. */
+static void postpone_unlink(struct inotify *i, uint64_t ino, uint64_t revision)
+{
+	writer_u64(&i->unlinked, ino);
+	i->postponed_at = revision;
+}
+
 /* Raises the event on the inodes that the call by name has missed, even if this mount made it. */
 static void replay_on_missed_inodes(struct inotify *i, const struct mvcc_event *e)
 {
@@ -648,10 +658,10 @@ static void replay_on_missed_inodes(struct inotify *i, const struct mvcc_event *
 	if ((renames || e->created) &&
 	    mvcc_get(i->fs->mvcc, renames ? e->to : e->key, rev - 1, &replaced) == 0 &&
 	    replaced.ino != e->ino)
-		replay_on_inodes(i, replaced.ino, rev, REMOVE);
+		postpone_unlink(i, replaced.ino, rev);
 	record_done(&replaced);
 	if (e->type == MVCC_EVENT_DELETE)
-		replay_on_inodes(i, e->ino, rev, REMOVE);
+		postpone_unlink(i, e->ino, rev);
 	else if (!renames)
 		replay_on_inodes(i, e->ino, rev, e->created || e->attributes ? TOUCH : MODIFY);
 	else if (!moved_with_directory(i->fs, e))
@@ -715,10 +725,16 @@ static void replay_put_or_delete(struct inotify *i, const struct mvcc_event *e)
 	inode_put(&i->fs->inodes, p.known);
 }
 
-/* Replays the postponed directory deletions in reverse order, because a revision lists a directory
- * before its subdirectories. */
-static void replay_deleted_dirs(struct inotify *i)
+/* Replays what has waited for the end of its revision. Directories are deleted in reverse order,
+ * because a revision lists a directory before its subdirectories. */
+static void replay_postponed(struct inotify *i)
 {
+	struct reader unlinked = reader_over(i->unlinked.data, i->unlinked.size);
+
+	while (reader_left(&unlinked) > 0)
+		replay_on_inodes(i, reader_u64(&unlinked), i->postponed_at, REMOVE);
+	writer_free(&i->unlinked);
+	i->postponed_at = 0;
 	while (i->deleted_dir) {
 		struct deleted_dir *d = i->deleted_dir;
 		i->deleted_dir = d->next;
@@ -752,6 +768,7 @@ static void postpone_dir_delete(struct inotify *i, const struct mvcc_event *e)
 	memcpy(d->key, e->key.data, e->key.size);
 	d->event.key.data = d->key;
 	i->deleted_dir = d;
+	i->postponed_at = e->rev.main;
 }
 
 /* Replays another machine's change as a call on the file's name. */
@@ -771,8 +788,8 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 {
 	struct inotify *i = ctx;
 
-	if (i->deleted_dir && i->deleted_dir->event.rev.main != e->rev.main)
-		replay_deleted_dirs(i);
+	if (i->postponed_at != e->rev.main)
+		replay_postponed(i);
 	if (!i->seen) /* Unrecognised calls would really change files. */
 		return;
 	if (!own_revisions_has(i->fs, e->rev.main))
@@ -785,7 +802,7 @@ static int replay_idle(void *ctx)
 {
 	struct inotify *i = ctx;
 
-	replay_deleted_dirs(i);
+	replay_postponed(i);
 	if (!event_thread_stopping(i->event_thread))
 		KEEP(i->fs, inotify_passed, i->fs, i->passed);
 	close_clone(i);
@@ -801,14 +818,13 @@ static int move_dirs_without_replay(void *ctx)
 }
 
 /* Records how far the replay has got, so that a restarted daemon can continue there. A revision
- * with postponed directory deletions does not count as done. */
+ * with postponed deletions does not count as done. */
 static void replay_record_progress(void *ctx, uint64_t revision)
 {
 	struct inotify *i = ctx;
 
 	i->passed = revision;
-	KEEP(i->fs, inotify_passed, i->fs,
-	     i->deleted_dir ? i->deleted_dir->event.rev.main - 1 : revision);
+	KEEP(i->fs, inotify_passed, i->fs, i->postponed_at ? i->postponed_at - 1 : revision);
 	close_clone(i);
 	dir_mover_run(&i->dir_mover, revision);
 }
@@ -937,6 +953,7 @@ void inotify_end(struct inotify *i)
 		free(i->deleted_dir);
 		i->deleted_dir = next;
 	}
+	writer_free(&i->unlinked);
 	writer_free(&i->renamed);
 	pthread_mutex_destroy(&i->replay_lock);
 	free(i);

@@ -172,6 +172,12 @@ static void collect_events(struct world *x)
 		;
 }
 
+static void forget_events(struct world *x)
+{
+	x->w.size = 0;
+	x->w.seen[0] = '\0';
+}
+
 /* Exactly these events must have been raised since the last call. */
 static void assert_events(struct world *x, const char *expected)
 {
@@ -180,8 +186,7 @@ static void assert_events(struct world *x, const char *expected)
 	collect_events(x);
 	if (strcmp(x->w.seen, whole) != 0)
 		cluster_fail("the events are:\n%s\nand not:\n%s", x->w.seen, whole);
-	x->w.size = 0;
-	x->w.seen[0] = '\0';
+	forget_events(x);
 }
 
 /* Runs a script, which must succeed, in the directory `mount`. */
@@ -359,8 +364,7 @@ static void assert_each_watch_gets(struct world *x, const char *by, const char *
 				   const char *event, const char *in_directory)
 {
 	collect_events(x);
-	x->w.size = 0;
-	x->w.seen[0] = '\0';
+	forget_events(x);
 	run_in(by, script);
 	collect_events(x);
 	for (int watch = 1; watch <= 3; watch++)
@@ -431,6 +435,34 @@ static void a_late_replay_ends_no_watch_on_a_file_that_survives(void **state)
 	close_watch(&x);
 }
 
+/* The watching node is paused, so the file is gone when it replays the first unlink. */
+static void a_late_replay_ends_a_watch_only_with_the_last_link(void **state)
+{
+	static const char *const scripts[] = {
+		"rm d/g && echo more >> d/f && rm d/f", "rm d/f && echo more >> d/g && rm d/g",
+		": > d/h && mv d/h d/g && echo more >> d/f && rm d/f d/g"};
+	struct world x;
+
+	(void)state;
+	world_watch(&x, cluster_up(3, "inotify,timeout=30s"));
+	for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts); i++) {
+		watch_three_versions(&x);
+		run_in(x.there, "ln d/f d/g");
+		collect_events(&x);
+		forget_events(&x);
+		node_pause(x.c, /*i=*/0);
+		run_in(x.there, scripts[i]);
+		node_resume(x.c, /*i=*/0);
+		collect_events(&x);
+		for (int watch = 1; watch <= 3; watch++)
+			if (occurrences(x.w.seen, formatted("%d.close_write ", watch)) != 1 ||
+			    occurrences(x.w.seen, formatted("%d.delete_self ", watch)) != 1)
+				cluster_fail("%s: watch %d needs one write and its end: %s",
+					     scripts[i], watch, x.w.seen);
+	}
+	close_watch(&x);
+}
+
 #define LINK_ROUNDS 40
 
 /* The watched inodes are of versions with one link. A change invalidates them, and the kernel then
@@ -443,7 +475,7 @@ static void a_watch_outlasts_the_other_links_of_its_file(void **state)
 	start_and_watch_d(&x, "inotify,consistency=serial");
 	for (int round = 0; round < LINK_ROUNDS; round++) {
 		watch_three_versions(&x);
-		x.w.size = 0;
+		forget_events(&x);
 		run_in(x.there,
 		       "cd d && ln f g && rm f && mv g f && ln f g && : > h && mv h g && rm g");
 		collect_events(&x);
@@ -465,7 +497,7 @@ static void a_watch_ends_with_the_last_link_of_its_file(void **state)
 		run_in(x.there,
 		       round % 2 ? "echo 1 > d/f && ln d/f d/g" : "mkfifo d/f && ln d/f d/g");
 		collect_events(&x);
-		x.w.size = 0;
+		forget_events(&x);
 		watcher_add(&x.w, 1, path("%s/d/f", x.here));
 		run_in(x.there, "rm d/g");
 		collect_events(&x);
@@ -553,6 +585,24 @@ static void changes_by_tallyctl_raise_events(void **state)
 	/* A tree is deleted in one revision. Its events come from the leaves up. */
 	ctl(&x, /*node=*/1, "del", "d/t", "--recursive");
 	assert_events(&x, "1.delete:u/ 1.delete_self delete:t/");
+	close_watch(&x);
+}
+
+static void a_watch_ends_if_all_links_go_in_one_revision(void **state)
+{
+	struct world x;
+
+	(void)state;
+	start_and_watch_d(&x, "inotify");
+	watch_three_versions(&x);
+	run_in(x.there, "mkdir t && mv d/f t && ln t/f t/g");
+	collect_events(&x);
+	forget_events(&x);
+	ctl(&x, /*node=*/1, "del", "t", "--recursive");
+	collect_events(&x);
+	for (int watch = 1; watch <= 3; watch++)
+		if (occurrences(x.w.seen, formatted("%d.delete_self ", watch)) != 1)
+			cluster_fail("watch %d needs one delete_self: %s", watch, x.w.seen);
 	close_watch(&x);
 }
 
@@ -724,8 +774,7 @@ static void each_remote_write_raises_close_write_and_latency_is_printed(void **s
 		assert_int_equal(file_write(path("%s/d/f", x.there), i % 2 ? "1\n" : "2\n"), 0);
 		wait_for(&x.w, "close_write:f ");
 		took[i] = clock_mono_ns() - began;
-		x.w.size = 0;
-		x.w.seen[0] = '\0';
+		forget_events(&x);
 	}
 	qsort(took, (size_t)n, sizeof(took[0]), by_size);
 	print_message("note: open, write, close on one node to IN_CLOSE_WRITE on another: median "
@@ -813,11 +862,13 @@ int main(void)
 		TEST(a_watch_on_an_old_version_gets_each_later_event_once),
 		TEST(a_watch_on_an_old_version_gets_events_on_a_serial_kept_mount),
 		TEST(a_late_replay_ends_no_watch_on_a_file_that_survives),
+		TEST(a_late_replay_ends_a_watch_only_with_the_last_link),
 		TEST(a_watch_outlasts_the_other_links_of_its_file),
 		TEST(a_watch_ends_with_the_last_link_of_its_file),
 		TEST(a_file_is_watched_without_its_directory),
 		TEST(a_watch_follows_a_remote_rename_of_its_parent),
 		TEST(changes_by_tallyctl_raise_events),
+		TEST(a_watch_ends_if_all_links_go_in_one_revision),
 		TEST(event_replay_touches_nothing_outside_the_mount),
 		TEST(inotify_option_does_not_keep_the_mount_busy),
 		TEST(under_load_no_event_is_missing_or_doubled),
