@@ -79,6 +79,7 @@ static int check_disk(const char *data, const struct unsaved *u)
 
 	if (statvfs(data, &disk) != 0)
 		return -errno;
+	/* A failed listing is no reason to lose the file. The free space still limits it. */
 	const int count = unsaved_list(data, &all);
 	for (int i = 0; i < count; i++)
 		if (strcmp(all[i].id, u->id) != 0)
@@ -130,7 +131,8 @@ struct listed {
 	const char *data;
 	struct unsaved *all;
 	int count;
-	int error; /* The error of a removal that has failed. */
+	int error;            /* The error of a removal that has failed, */
+	struct unsaved stuck; /* and its entry. */
 };
 
 /* Removes the entry `i` from the disk and from the list, whose last entry takes its place. */
@@ -139,10 +141,12 @@ static void erase_entry(struct listed *l, int i)
 	const struct unsaved *u = &l->all[i];
 	const int error = unsaved_remove(l->data, u);
 
-	if (error)
+	if (error) {
 		l->error = error;
-	else
+		l->stuck = *u;
+	} else {
 		log_info("erased the unsaved file %s (%s)", u->key, u->id);
+	}
 	l->all[i] = l->all[--l->count];
 }
 
@@ -157,10 +161,25 @@ static void erase_path(void *listed, const struct erased_path *e)
 			erase_entry(l, i);
 }
 
+/* Records why an erasure must be repeated, and logs a new cause. `stuck` is the entry that could
+ * not be removed, or NULL. */
+static void note_erasure(struct unsaved_writer *w, int error, const struct unsaved *stuck)
+{
+	const bool is_new = error && error != w->erasure_error;
+
+	if (is_new && stuck)
+		log_error("cannot erase the unsaved file %s (%s): %s; delete it from %s/unsaved",
+			  stuck->key, stuck->id, strerror(-error), data_of(w));
+	else if (is_new)
+		log_error("cannot erase unsaved files: %s; check %s/unsaved, which may still hold "
+			  "erased data",
+			  strerror(-error), data_of(w));
+	w->erasure_error = error;
+}
+
 /* Removes the entries from before the erasure `index` that `cuts` cover. If that is NULL, the
- * store's cuts and erased paths decide, which also show erasures that came in a snapshot.
- * Returns an error if such an entry may be left. */
-static int erase_entries(struct unsaved_writer *w, const struct writer *cuts, uint64_t index)
+ * store's cuts and erased paths decide, which also show erasures that came in a snapshot. */
+static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, uint64_t index)
 {
 	struct listed l = {.data = data_of(w)};
 	struct writer table = {0};
@@ -178,24 +197,21 @@ static int erase_entries(struct unsaved_writer *w, const struct writer *cuts, ui
 			erase_entry(&l, i);
 	writer_free(&table);
 	free(l.all);
-	return error ? error : l.error;
+	note_erasure(w, error ? error : l.error, error ? NULL : &l.stuck);
 }
 
 /* Runs the job `j` if it is an erasure. Then it looks for all erasures, if the store has a new one
  * or an attempt has failed. So a failed one is repeated with each recount. */
 static void apply_erasures(struct unsaved_writer *w, const struct job *j)
 {
-	int error = j && j->kind == JOB_ERASE ? erase_entries(w, &j->cuts, j->erasure) : 0;
-	const uint64_t erasure = mvcc_erasure(store_mvcc(w->store)).id;
+	const bool had_failed = w->erasure_error != 0;
 
-	if (error || w->erasure_error || erasure != w->erasure_seen)
-		error = erase_entries(w, NULL, erasure);
-	if (error && error != w->erasure_error)
-		log_error("cannot erase unsaved files: %s; check %s/unsaved, which may still hold "
-			  "erased data",
-			  strerror(-error), data_of(w));
+	if (j && j->kind == JOB_ERASE)
+		erase_entries(w, &j->cuts, j->erasure);
+	const uint64_t erasure = mvcc_erasure(store_mvcc(w->store)).id;
+	if (had_failed || w->erasure_error || erasure != w->erasure_seen)
+		erase_entries(w, NULL, erasure);
 	w->erasure_seen = erasure;
-	w->erasure_error = error;
 }
 
 /* Runs the first job, if any, and counts the entries. It releases the mutex meanwhile. */
@@ -349,10 +365,17 @@ void unsaved_writer_withdraw(struct unsaved_writer *w, uint64_t kept_mount)
 {
 	struct unsaved *all = NULL;
 	const int count = unsaved_list(data_of(w), &all);
+	int error = MIN(count, 0);
 
-	for (int i = 0; i < count; i++)
-		if (all[i].kept_mount == kept_mount)
-			unsaved_remove(data_of(w), &all[i]);
+	for (int i = 0; i < count; i++) {
+		const int failure =
+			all[i].kept_mount == kept_mount ? unsaved_remove(data_of(w), &all[i]) : 0;
+		error = failure ? failure : error;
+	}
+	if (error)
+		log_error("cannot remove the unsaved files that the kept mount still has: %s; look "
+			  "at each in `tallyctl unsaved` before you restore it",
+			  strerror(-error));
 	free(all);
 	unsaved_writer_resume(w);
 }

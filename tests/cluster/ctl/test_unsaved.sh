@@ -131,11 +131,12 @@ an_erasure_is_repeated_until_its_entries_are_deleted() {
 	ln -sfT entries $d1/unsaved
 	eventually has_entries 2
 
-	obstacle=$d1/entries/$(ctl1 unsaved | grep stuck | cut -d' ' -f1)/content
+	id=$(ctl1 unsaved | grep stuck | cut -d' ' -f1)
+	obstacle=$d1/entries/$id/content
 	rm $obstacle
 	mkdir -p $obstacle/inside
 	ctl2 compact now stuck >/dev/null 2>&1
-	eventually grep -q 'cannot erase unsaved files: Directory not empty' /proc/$pid/fd/2
+	eventually grep -q "erase the unsaved file stuck ($id): Directory not empty" /proc/$pid/fd/2
 	rmdir $obstacle/inside
 	eventually has_entries 1
 	expect_output spared entry 8
