@@ -853,18 +853,46 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	inode_put(&i->fs->inodes, p.known);
 }
 
+/* Ends the watches of a file that has been deleted since i->passed. If the file has only changed,
+ * the kernel may still have a deleted name of it. Recent kernels would not end a watch while they
+ * have that dentry, so it is pruned. */
+static void replay_lost_unlinks(struct inotify *i, struct inode *n, uint64_t revision)
+{
+	struct fs *fs = i->fs;
+	struct rev stored;
+
+	pthread_mutex_lock(&n->file.lock);
+	const bool is_new = n->file.version == 0;
+	pthread_mutex_unlock(&n->file.lock);
+	if (is_new)
+		return;
+	const bool is_deleted = mvcc_locate_inode(fs->mvcc, n->ino, &stored) != 0;
+	if (is_deleted || stored.main > i->passed)
+		connection_prune(fs, inode_id(&fs->inodes, n));
+	if (is_deleted)
+		replay_on_inodes(i, n->ino, revision, REMOVE);
+}
+
 /* Runs when events were compacted before their replay. It reports what has changed since. */
 static void replay_lost(void *ctx, uint64_t revision)
 {
 	struct inotify *i = ctx;
+	struct inode **live;
 
 	if (!i->lost_logged)
 		log_warn("inotify: changes before revision %llu were compacted before their events "
-			 "could be sent: changed files are reported as modified, and deletions are "
-			 "not reported",
+			 "could be sent: changed files are reported as modified, and deletions "
+			 "only to watches on the deleted file",
 			 (unsigned long long)revision);
 	i->lost_logged = true;
 	known_names_changed(i->fs, i->passed, replay_changed_name, i);
+	const size_t count = inodes_live(&i->fs->inodes, &live);
+	for (size_t k = 0; k < count; k++) {
+		if (i->seen && live[k]->kind == INODE_FILE)
+			replay_lost_unlinks(i, live[k], revision);
+		inode_put(&i->fs->inodes, live[k]);
+	}
+	free(live);
 }
 
 /* Makes the superblock of a read-only mount writable, so that replayed calls can raise events. The

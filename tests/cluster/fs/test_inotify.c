@@ -588,6 +588,40 @@ static void changes_by_tallyctl_raise_events(void **state)
 	close_watch(&x);
 }
 
+/* Runs a script on another node, and compacts it away before the watching node has seen it. */
+static void run_unseen(struct world *x, const char *script)
+{
+	collect_events(x);
+	forget_events(x);
+	node_pause(x->c, /*i=*/0);
+	run_in(x->there, script);
+	ctl(x, /*node=*/1, "compact", "now", NULL);
+	node_resume(x->c, /*i=*/0);
+	collect_events(x);
+}
+
+/* The compaction may come after the replay, so there are several rounds. */
+static void a_watch_ends_with_its_file_after_events_were_compacted(void **state)
+{
+	struct world x;
+
+	(void)state;
+	world_watch(&x, cluster_up(3, "inotify,timeout=30s"));
+	for (int round = 0; round < 3; round++) {
+		run_in(x.there, "echo 1 > d/f && ln d/f d/g && echo 2 > d/h");
+		watcher_add(&x.w, 1, path("%s/d/f", x.here));
+		watcher_add(&x.w, 2, path("%s/d/h", x.here));
+		run_unseen(&x, "rm d/f && sed -i s/2/3/ d/h");
+		if (contains(&x.w, "1.delete_self") || occurrences(x.w.seen, "2.delete_self") != 1)
+			cluster_fail("only the watch on the replaced file must end: %s", x.w.seen);
+		run_in(x.there, "rm d/g");
+		collect_events(&x);
+		if (occurrences(x.w.seen, "1.delete_self") != 1)
+			cluster_fail("the watch must end with the last link: %s", x.w.seen);
+	}
+	close_watch(&x);
+}
+
 static void a_watch_ends_if_all_links_go_in_one_revision(void **state)
 {
 	struct world x;
@@ -868,6 +902,7 @@ int main(void)
 		TEST(a_file_is_watched_without_its_directory),
 		TEST(a_watch_follows_a_remote_rename_of_its_parent),
 		TEST(changes_by_tallyctl_raise_events),
+		TEST(a_watch_ends_with_its_file_after_events_were_compacted),
 		TEST(a_watch_ends_if_all_links_go_in_one_revision),
 		TEST(event_replay_touches_nothing_outside_the_mount),
 		TEST(inotify_option_does_not_keep_the_mount_busy),
