@@ -103,15 +103,46 @@ static int read_entry(const char *data, const char *id, struct unsaved *u)
 	return 0;
 }
 
+static int remove_in(int dir, const char *name)
+{
+	if (unlinkat(dir, name, 0) == 0 ||
+	    (errno == EISDIR && unlinkat(dir, name, AT_REMOVEDIR) == 0))
+		return 0;
+	return errno == ENOENT ? 0 : -errno;
+}
+
+/* An editor may have left copies of the content, so all files are removed. `about` goes last,
+ * because a repeated erasure needs the path in it. */
+static int empty_entry(DIR *dir)
+{
+	int error = 0;
+
+	for (const struct dirent *e; (e = readdir(dir));) {
+		const bool stays = strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||
+				   strcmp(e->d_name, "about") == 0;
+		const int failure = stays ? 0 : remove_in(dirfd(dir), e->d_name);
+		error = failure ? failure : error;
+	}
+	return error ? error : remove_in(dirfd(dir), "about");
+}
+
+/* Root may call this for another user's DATA, so it empties no target of a symbolic link. */
 static int remove_entry(const char *data, const char *id)
 {
-	static const char *const files[] = {"content", "about", ""};
 	char path[DATADIR_PATH_BYTES];
 
-	for (size_t i = 0; i < sizeof(files) / sizeof(*files); i++)
-		if (remove(path_of(data, id, files[i], path)) != 0 && errno != ENOENT)
-			return -errno;
-	return 0;
+	snprintf(path, sizeof(path), "%s/" DATADIR_UNSAVED "/%s", data, id);
+	const int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	if (fd < 0)
+		return errno == ENOENT ? 0 : -errno;
+	DIR *dir = fdopendir(fd);
+	if (!dir) {
+		close(fd);
+		return -ENOMEM;
+	}
+	const int error = empty_entry(dir);
+	closedir(dir);
+	return error ? error : remove_in(AT_FDCWD, path);
 }
 
 int unsaved_remove(const char *data, const struct unsaved *u)

@@ -131,8 +131,8 @@ struct listed {
 	const char *data;
 	struct unsaved *all;
 	int count;
-	int error;            /* The error of a removal that has failed, */
-	struct unsaved stuck; /* and its entry. */
+	int error;      /* The error of a removal that has failed. */
+	bool is_repeat; /* True if an earlier attempt has logged the entries that are left. */
 };
 
 /* Removes the entry `i` from the disk and from the list, whose last entry takes its place. */
@@ -141,12 +141,12 @@ static void erase_entry(struct listed *l, int i)
 	const struct unsaved *u = &l->all[i];
 	const int error = unsaved_remove(l->data, u);
 
-	if (error) {
-		l->error = error;
-		l->stuck = *u;
-	} else {
+	if (!error)
 		log_info("erased the unsaved file %s (%s)", u->key, u->id);
-	}
+	else if (!l->is_repeat)
+		log_error("cannot erase the unsaved file %s (%s): %s; delete it from %s/unsaved",
+			  u->key, u->id, strerror(-error), l->data);
+	l->error = error ? error : l->error;
 	l->all[i] = l->all[--l->count];
 }
 
@@ -161,27 +161,13 @@ static void erase_path(void *listed, const struct erased_path *e)
 			erase_entry(l, i);
 }
 
-/* Records why an erasure must be repeated, and logs a new cause. `stuck` is the entry that could
- * not be removed, or NULL. */
-static void note_erasure(struct unsaved_writer *w, int error, const struct unsaved *stuck)
-{
-	const bool is_new = error && error != w->erasure_error;
-
-	if (is_new && stuck)
-		log_error("cannot erase the unsaved file %s (%s): %s; delete it from %s/unsaved",
-			  stuck->key, stuck->id, strerror(-error), data_of(w));
-	else if (is_new)
-		log_error("cannot erase unsaved files: %s; check %s/unsaved, which may still hold "
-			  "erased data",
-			  strerror(-error), data_of(w));
-	w->erasure_error = error;
-}
-
 /* Removes the entries from before the erasure `index` that `cuts` cover. If that is NULL, the
- * store's cuts and erased paths decide, which also show erasures that came in a snapshot. */
-static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, uint64_t index)
+ * store's cuts and erased paths decide, which also show erasures that came in a snapshot.
+ * It sets w->erasure_error if such an entry may be left. */
+static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, uint64_t index,
+			  bool is_repeat)
 {
-	struct listed l = {.data = data_of(w)};
+	struct listed l = {.data = data_of(w), .is_repeat = is_repeat};
 	struct writer table = {0};
 
 	l.count = unsaved_list(l.data, &l.all);
@@ -197,20 +183,26 @@ static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, u
 			erase_entry(&l, i);
 	writer_free(&table);
 	free(l.all);
-	note_erasure(w, error ? error : l.error, error ? NULL : &l.stuck);
+	const bool is_logged = !error && !is_repeat;
+	error = error ? error : l.error;
+	if (error && !is_logged && error != w->erasure_error)
+		log_error("cannot erase unsaved files: %s; check %s/unsaved, which may still hold "
+			  "erased data",
+			  strerror(-error), l.data);
+	w->erasure_error = error;
 }
 
 /* Runs the job `j` if it is an erasure. Then it looks for all erasures, if the store has a new one
  * or an attempt has failed. So a failed one is repeated with each recount. */
 static void apply_erasures(struct unsaved_writer *w, const struct job *j)
 {
-	const bool had_failed = w->erasure_error != 0;
+	const bool had_failed = w->erasure_error != 0, erases = j && j->kind == JOB_ERASE;
 
-	if (j && j->kind == JOB_ERASE)
-		erase_entries(w, &j->cuts, j->erasure);
+	if (erases)
+		erase_entries(w, &j->cuts, j->erasure, /*is_repeat=*/false);
 	const uint64_t erasure = mvcc_erasure(store_mvcc(w->store)).id;
 	if (had_failed || w->erasure_error || erasure != w->erasure_seen)
-		erase_entries(w, NULL, erasure);
+		erase_entries(w, NULL, erasure, erases || erasure == w->erasure_seen);
 	w->erasure_seen = erasure;
 }
 

@@ -160,8 +160,8 @@ static int run_plan(struct ctl *ctl, const struct client_call *planned, struct r
 	r.cuts = plan->text;
 	if (status == CTL_DONE && !o->dry_run && r.cuts.size > 0)
 		status = ctl_call(ctl, &call, &r);
-	if (status == CTL_DONE && !o->dry_run)
-		status = unsaved_files_remove(ctl, unsaved);
+	if (status == CTL_DONE && !o->dry_run && unsaved_files_remove(ctl, unsaved) != CTL_DONE)
+		status = r.cuts.size > 0 ? CTL_INCOMPLETE : CTL_REFUSED;
 	if (status == CTL_DONE && !o->dry_run && !o->json) {
 		if (!previews) {
 			print_names(plan, "deleted");

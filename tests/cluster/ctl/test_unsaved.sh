@@ -143,6 +143,32 @@ an_erasure_is_repeated_until_its_entries_are_deleted() {
 }
 
 # TEST: cluster_up 2 timeout=30s,writeback_idle=0
+an_erasure_deletes_an_editors_copies_and_names_each_stuck_entry() {
+	pid=$(cut -d' ' -f1 $d1/lock)
+	mkdir $m1/dir
+	for name in edited stuck1 stuck2; do
+		echo old >$m1/dir/$name
+		lose_lock $m1/dir/$name
+	done
+	eventually has_entries 3
+	edited=$d1/unsaved/$(ctl1 unsaved | grep edited | cut -d' ' -f1)
+	cp $edited/content $edited/.content.swp
+	for id in $(ctl1 unsaved | grep stuck | cut -d' ' -f1); do
+		mkdir -p $d1/unsaved/$id/obstacle/inside
+	done
+	ctl2 compact now dir >/dev/null 2>&1
+	eventually test ! -e $edited
+	for name in stuck1 stuck2; do
+		eventually grep -q "cannot erase the unsaved file dir/$name " /proc/$pid/fd/2
+	done
+	echo new >$m1/dir/stuck1
+	echo newer >$m1/dir/stuck1
+	expect_failure 4 'cannot remove' ctl1 compact now dir
+	rmdir $d1/unsaved/*/obstacle/inside
+	eventually has_entries 0
+}
+
+# TEST: cluster_up 2 timeout=30s,writeback_idle=0
 an_erasure_spares_the_entries_from_after_its_revision() {
 	for erase in ctl1 ctl2; do
 		mkdir $m1/$erase
