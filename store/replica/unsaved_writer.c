@@ -126,13 +126,16 @@ static void remove_entry(const char *data, const struct unsaved *u)
 		log_info("the unsaved file %s is no longer needed, and is removed", u->id);
 }
 
+/* Only the first attempt at an erasure logs each entry that it cannot remove. */
+enum attempt { FIRST_ATTEMPT, LATER_ATTEMPT };
+
 /* The entries on the disk, during an erasure. */
 struct listed {
 	const char *data;
 	struct unsaved *all;
 	int count;
-	int error;      /* The error of a removal that has failed. */
-	bool is_repeat; /* True if an earlier attempt has logged the entries that are left. */
+	int error; /* The error of a removal that has failed. */
+	enum attempt attempt;
 };
 
 /* Removes the entry `i` from the disk and from the list, whose last entry takes its place. */
@@ -143,7 +146,7 @@ static void erase_entry(struct listed *l, int i)
 
 	if (!error)
 		log_info("erased the unsaved file %s (%s)", u->key, u->id);
-	else if (!l->is_repeat)
+	else if (l->attempt == FIRST_ATTEMPT)
 		log_error("cannot erase the unsaved file %s (%s): %s; delete it from %s/unsaved",
 			  u->key, u->id, strerror(-error), l->data);
 	l->error = error ? error : l->error;
@@ -165,9 +168,9 @@ static void erase_path(void *listed, const struct erased_path *e)
  * store's cuts and erased paths decide, which also show erasures that came in a snapshot.
  * It sets w->erasure_error if such an entry may be left. */
 static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, uint64_t index,
-			  bool is_repeat)
+			  enum attempt attempt)
 {
-	struct listed l = {.data = data_of(w), .is_repeat = is_repeat};
+	struct listed l = {.data = data_of(w), .attempt = attempt};
 	struct writer table = {0};
 
 	l.count = unsaved_list(l.data, &l.all);
@@ -183,7 +186,7 @@ static void erase_entries(struct unsaved_writer *w, const struct writer *cuts, u
 			erase_entry(&l, i);
 	writer_free(&table);
 	free(l.all);
-	const bool is_logged = !error && !is_repeat;
+	const bool is_logged = !error && attempt == FIRST_ATTEMPT;
 	error = error ? error : l.error;
 	if (error && !is_logged && error != w->erasure_error)
 		log_error("cannot erase unsaved files: %s; check %s/unsaved, which may still hold "
@@ -199,10 +202,11 @@ static void apply_erasures(struct unsaved_writer *w, const struct job *j)
 	const bool had_failed = w->erasure_error != 0, erases = j && j->kind == JOB_ERASE;
 
 	if (erases)
-		erase_entries(w, &j->cuts, j->erasure, /*is_repeat=*/false);
+		erase_entries(w, &j->cuts, j->erasure, FIRST_ATTEMPT);
 	const uint64_t erasure = mvcc_erasure(store_mvcc(w->store)).id;
-	if (had_failed || w->erasure_error || erasure != w->erasure_seen)
-		erase_entries(w, NULL, erasure, erases || erasure == w->erasure_seen);
+	const bool is_new = erasure != w->erasure_seen;
+	if (had_failed || w->erasure_error || is_new)
+		erase_entries(w, NULL, erasure, is_new && !erases ? FIRST_ATTEMPT : LATER_ATTEMPT);
 	w->erasure_seen = erasure;
 }
 
