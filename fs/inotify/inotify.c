@@ -882,7 +882,7 @@ static void replay_lost(void *ctx, uint64_t revision)
 	if (!i->lost_logged)
 		log_warn("inotify: changes before revision %llu were compacted before their events "
 			 "could be sent: changed files are reported as modified, and deletions "
-			 "only to watches on the deleted file",
+			 "may not be reported",
 			 (unsigned long long)revision);
 	i->lost_logged = true;
 	known_names_changed(i->fs, i->passed, replay_changed_name, i);
