@@ -192,6 +192,7 @@ static int reply_made(const struct change *c)
 	struct inode *n = S_ISDIR(r.mode)
 				  ? inode_dir_unhashed(&fs->inodes, c->inode, c->name, r.ino)
 				  : inode_file(&fs->inodes, &r, VERSION_EXACT);
+	inode_add_name(&fs->inodes, n, c->inode->ino, c->name);
 	const struct fuse_entry_param e = entry_param(fs, n, &st, 0, 0);
 	reply.entry = (struct fuse_entry_out){.nodeid = e.ino,
 					      .generation = e.generation,

@@ -91,6 +91,8 @@ static void inode_fields(struct fields *c, struct decoded *d)
 		dir_fields(c, n);
 	else if (n->kind != INODE_FILE)
 		virtual_fields(c, n);
+	else if (c->decodes ? reader_left(&c->in) : n->names.size) /* Only -o inotify has names. */
+		field_writer(c, &n->names, INODE_NAMES_BYTES_MAX);
 	fields_check(c, n->kind <= INODE_CONTROL && n->id >> 32 != 0 && (!d->parent || n->name));
 }
 

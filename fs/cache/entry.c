@@ -168,8 +168,10 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 void entry_reply(struct request *rq, struct inode *n, const struct stat *st, double name_seconds,
 		 double attr_seconds)
 {
-	if (rq->name)
+	if (rq->name) {
 		inode_note_name(n, rq->inode, rq->name);
+		inode_add_name(&rq->fs->inodes, n, rq->inode->ino, rq->name);
+	}
 	if (rq->name && name_seconds > 0 && n->kind == INODE_FILE && n->dentry.named_ns)
 		rq->inode->dir.file_renewed_ns = clock_mono_ns();
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);

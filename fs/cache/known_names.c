@@ -1,8 +1,10 @@
 /* known_names.c: finds what has changed when the change events were lost. It lists, in the store,
- * each directory that the kernel knows, and makes up an event for each newer entry. */
+ * each directory that the kernel knows, and makes up an event for each newer entry. Deleted names
+ * are found in the inodes' own lists. */
 #include "fs/cache/known_names.h"
 
 #include "fs/cache/entry.h"
+#include "fs/fuse/connection.h"
 
 #include <stdlib.h>
 
@@ -64,4 +66,31 @@ void known_names_changed(struct fs *fs, uint64_t since,
 		inode_put(&fs->inodes, live[i]);
 	}
 	free(live);
+}
+
+/* Drops the dentry `name` in `dir`, unless a file has that name now, and releases `dir`. */
+static void drop_if_deleted(struct fs *fs, struct inode *dir, const char *name)
+{
+	struct inode *new_file = inode_created_at(&fs->inodes, dir, name);
+
+	if (!new_file && entry_ino(fs, dir, name) == 0)
+		connection_expire_entry(fs, inode_id(&fs->inodes, dir), name, DENTRY_DROP);
+	inode_put(&fs->inodes, new_file);
+	inode_put(&fs->inodes, dir);
+}
+
+void known_names_drop_deleted(struct fs *fs, const struct inode *n)
+{
+	struct writer list = {0};
+
+	inode_copy_names(&fs->inodes, n, &list);
+	struct reader names = reader_over(list.data, list.size);
+	for (struct inode_place place; inode_next_name(&names, &place);) {
+		struct inode **dirs;
+		const size_t count = inodes_of_dir(&fs->inodes, place.dir, &dirs);
+		for (size_t i = 0; i < count; i++)
+			drop_if_deleted(fs, dirs[i], place.name);
+		free(dirs);
+	}
+	writer_free(&list);
 }

@@ -10,5 +10,8 @@
  * event. The event is valid only during the call, and `fn` runs without any lock. */
 void known_names_changed(struct fs *fs, uint64_t since,
 			 void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx);
+/* Makes the kernel drop those dentries of the file `n` whose names no longer exist. It needs
+ * inodes.lists_names, and waits for the kernel's locks of the directories. */
+void known_names_drop_deleted(struct fs *fs, const struct inode *n);
 
 #endif

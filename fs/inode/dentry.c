@@ -38,6 +38,55 @@ struct entry_id inode_entry(const struct inode *n)
 	return (struct entry_id){n->dentry.dir, n->dentry.name_digest};
 }
 
+bool inode_next_name(struct reader *names, struct inode_place *out)
+{
+	out->dir = reader_u64(names);
+	return reader_text(names, out->name, sizeof(out->name));
+}
+
+static bool is_listed(const struct writer *list, uint64_t dir, const char *name)
+{
+	struct reader names = reader_over(list->data, list->size);
+
+	for (struct inode_place place; inode_next_name(&names, &place);)
+		if (place.dir == dir && strcmp(place.name, name) == 0)
+			return true;
+	return false;
+}
+
+static void drop_oldest_names(struct writer *list)
+{
+	struct reader names = reader_over(list->data, list->size);
+	struct inode_place dropped;
+
+	while (reader_left(&names) > INODE_NAMES_BYTES_MAX)
+		inode_next_name(&names, &dropped);
+	const size_t left = reader_left(&names);
+	memmove(list->data, list->data + list->size - left, left);
+	list->size = left;
+}
+
+void inode_add_name(struct inodes *t, struct inode *n, uint64_t dir, const char *name)
+{
+	if (!t->lists_names || n->kind != INODE_FILE)
+		return;
+	pthread_mutex_lock(&t->lock);
+	if (!is_listed(&n->names, dir, name)) {
+		writer_u64(&n->names, dir);
+		writer_string(&n->names, name);
+		drop_oldest_names(&n->names);
+		inode_observe(t, n);
+	}
+	pthread_mutex_unlock(&t->lock);
+}
+
+void inode_copy_names(struct inodes *t, const struct inode *n, struct writer *out)
+{
+	pthread_mutex_lock(&t->lock);
+	writer_set(out, n->names.data, n->names.size);
+	pthread_mutex_unlock(&t->lock);
+}
+
 void inode_begin_rename(struct inodes *t, struct inode *n, const struct inode *parent,
 			const char *name)
 {

@@ -121,6 +121,7 @@ static void inode_free(struct inode *n)
 	if (n->kind == INODE_FILE || n->kind == INODE_PAST)
 		file_done(&n->file);
 	free(n->name);
+	writer_free(&n->names);
 	free(n->dir.left_path);
 	free(n->virt.key);
 	free(n->creation.creator);

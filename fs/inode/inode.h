@@ -29,6 +29,8 @@
 #define INODE_DIR_MOVER (-2)
 /* Users other than root share this much memory for inodes. */
 #define INODES_BYTES_MAX (UINT64_C(320) << 20)
+/* The most bytes in one file's list of names. Each takes 12 more than its length. */
+#define INODE_NAMES_BYTES_MAX 4096u
 
 enum inode_kind {
 	/* A directory of the current tree (not of an old revision), wherever it is moved. */
@@ -348,6 +350,9 @@ struct inode {
 	/* Links the list of dirty files. le_prev is NULL while the inode is not in that list. The
 	 * table's lock guards it. */
 	LIST_ENTRY(inode) changed;
+	/* The names under which the kernel may have a dentry (inode_add_name), oldest first. The
+	 * table's lock guards them. */
+	struct writer names;
 };
 
 LIST_HEAD(inode_list, inode);
@@ -358,6 +363,7 @@ struct inodes {
 	struct hash_table dirs;    /* The directories among them, by inode number. */
 	struct inode_list changed; /* The dirty files. */
 	uint64_t numbered;
+	bool lists_names; /* Enables inode_add_name. It is set before the first request. */
 	/* This counts how often a directory has moved in the table, or has left a cached name.
 	 * Reading it needs no lock. */
 	_Atomic uint64_t moves;
@@ -533,6 +539,12 @@ uint64_t inode_name_hash(const struct inode *parent, const char *name);
 struct entry_id entry_id_of(uint64_t dir, struct span name);
 /* Records that the kernel gets the inode as `name` in `parent`. */
 void inode_note_name(struct inode *n, const struct inode *parent, const char *name);
+/* Adds `name` in the directory `dir` to the names of a file's dentries, if t->lists_names is set.
+ * The kernel does not report the end of a dentry, so a name leaves only when the list is full. */
+void inode_add_name(struct inodes *t, struct inode *n, uint64_t dir, const char *name);
+/* Copies that list to `out`. inode_next_name reads it, and returns false at its end. */
+void inode_copy_names(struct inodes *t, const struct inode *n, struct writer *out);
+bool inode_next_name(struct reader *names, struct inode_place *out);
 /* Records that the inode gets the inotify events of `revision` (dentry.notified_revision). */
 void inode_note_notified(struct inode *n, uint64_t revision);
 /* Returns the name under which the kernel last got the inode from this daemon. */

@@ -160,6 +160,25 @@ int calls_remove(const struct calls_target *s, bool is_directory)
 	return error;
 }
 
+/* The kernel ignores the link count in a LOOKUP's reply if the inode was invalidated meanwhile. It
+ * always accepts that of a SETATTR, so the file is touched if the cached count is too high. */
+int calls_remove_last(const struct calls_target *s)
+{
+	struct statx st;
+	const int directory = open_directory(s);
+
+	if (directory < 0)
+		return directory;
+	int error = errno_of_call(statx(
+		directory, s->name, AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW, STATX_NLINK, &st));
+	if (!error && st.stx_nlink > 1)
+		error = errno_of_call(utimensat(directory, s->name, NULL, AT_SYMLINK_NOFOLLOW));
+	if (!error)
+		error = errno_of_call(unlinkat(directory, s->name, 0));
+	close(directory);
+	return error;
+}
+
 int calls_rename(const struct calls_target *s, const struct calls_target *s2)
 {
 	int from = open_directory(s);

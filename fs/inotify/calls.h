@@ -35,6 +35,9 @@ int calls_modify(const struct calls_target *s, bool (*is_open)(void *ctx), void 
 int calls_touch(const struct calls_target *s);
 /* Raises IN_DELETE. */
 int calls_remove(const struct calls_target *s, bool directory);
+/* Removes the last name of a file, which also raises IN_DELETE_SELF. The name must be in the
+ * scratch directory, where nothing can be mounted on it. */
+int calls_remove_last(const struct calls_target *s);
 /* Raises IN_MOVED_FROM and IN_MOVED_TO. */
 int calls_rename(const struct calls_target *s, const struct calls_target *s2);
 /* Looks the name up, and raises no event. *ino gets the file's inode number, or 0 if another file

@@ -19,6 +19,7 @@
 #include "fs/inotify/calls.h"
 #include "fs/inotify/private_mount.h"
 #include "fs/writeback/revalidate.h"
+#include "store/mvcc/cut.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -62,6 +63,8 @@ struct inotify {
 	uint64_t renamed_at;
 	uint64_t passed;  /* All events up to this revision have been handled. */
 	uint64_t refused; /* The number of replays whose system call failed. */
+	/* True if the rest of this batch is skipped, because an event's history is compacted. */
+	bool skips_batch;
 	bool lost_logged;
 };
 
@@ -161,7 +164,7 @@ static bool is_open(void *ctx)
 	return opened;
 }
 
-enum call_kind { MAKE, MODIFY, TOUCH, REMOVE, RENAME, LOOK_UP, STATFS, ALLOW_WRITES };
+enum call_kind { MAKE, MODIFY, TOUCH, REMOVE, REMOVE_LAST, RENAME, LOOK_UP, STATFS, ALLOW_WRITES };
 
 /* The arguments for one function of calls.h or private_mount.h. */
 struct call {
@@ -183,6 +186,8 @@ static int call_dispatch(const struct call *c)
 		return calls_touch(c->target);
 	case REMOVE:
 		return calls_remove(c->target, S_ISDIR(c->mode));
+	case REMOVE_LAST:
+		return calls_remove_last(c->target);
 	case RENAME:
 		return calls_rename(c->target, c->target2);
 	case LOOK_UP:
@@ -615,9 +620,12 @@ static void replay_on_inodes(struct inotify *i, uint64_t ino, uint64_t revision,
 		    n->dentry.notified_revision < revision && inode_lookups(t, n) &&
 		    !event_thread_stopping(i->event_thread)) {
 			inode_note_notified(n, revision);
-			/* A file that has lost only one of its names gets IN_ATTRIB. */
-			bool survives = what == REMOVE && !revalidate_is_deleted(i->fs, n);
-			replay_on_inode(i, n, survives ? TOUCH : what);
+			if (what != REMOVE)
+				replay_on_inode(i, n, what);
+			else if (revalidate_is_deleted(i->fs, n))
+				replay_on_inode(i, n, REMOVE_LAST);
+			else /* A file that has lost only one of its names gets IN_ATTRIB. */
+				replay_on_inode(i, n, TOUCH);
 		}
 		inode_put(t, n);
 	}
@@ -783,6 +791,13 @@ static void replay_by_name(struct inotify *i, const struct mvcc_event *e)
 	dir_mover_run(&i->dir_mover, e->rev.main - 1);
 }
 
+/* Returns whether the state before the event can't be read any more, which a replay needs. */
+static bool is_compacted(struct fs *fs, const struct mvcc_event *e)
+{
+	return e->rev.main <= mvcc_key_floor(fs->mvcc, e->key) ||
+	       (e->type == MVCC_EVENT_RENAME && e->rev.main <= mvcc_key_floor(fs->mvcc, e->to));
+}
+
 /* Replays one event of the store. A change made through this mount was a call by name already. */
 static void replay_event(void *ctx, const struct mvcc_event *e)
 {
@@ -790,11 +805,16 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 
 	if (i->postponed_at != e->rev.main)
 		replay_postponed(i);
-	if (!i->seen) /* Unrecognised calls would really change files. */
+	if (!i->seen || i->skips_batch) /* Unrecognised calls would really change files. */
 		return;
-	if (!own_revisions_has(i->fs, e->rev.main))
-		replay_by_name(i, e);
-	replay_on_missed_inodes(i, e);
+	if (!is_compacted(i->fs, e)) {
+		if (!own_revisions_has(i->fs, e->rev.main))
+			replay_by_name(i, e);
+		replay_on_missed_inodes(i, e);
+	}
+	/* The compaction may also have come during the replay. */
+	i->skips_batch = is_compacted(i->fs, e);
+	i->passed = e->rev.main - 1;
 }
 
 /* Runs when no event is left. Returns the milliseconds until it must run again, or -1. */
@@ -802,9 +822,6 @@ static int replay_idle(void *ctx)
 {
 	struct inotify *i = ctx;
 
-	replay_postponed(i);
-	if (!event_thread_stopping(i->event_thread))
-		KEEP(i->fs, inotify_passed, i->fs, i->passed);
 	close_clone(i);
 	jobs_set_replayed(i->fs, i->passed);
 	return dir_mover_run(&i->dir_mover, i->passed);
@@ -815,18 +832,6 @@ static int move_dirs_without_replay(void *ctx)
 	struct inotify *i = ctx;
 
 	return dir_mover_run(&i->dir_mover, UINT64_MAX);
-}
-
-/* Records how far the replay has got, so that a restarted daemon can continue there. A revision
- * with postponed deletions does not count as done. */
-static void replay_record_progress(void *ctx, uint64_t revision)
-{
-	struct inotify *i = ctx;
-
-	i->passed = revision;
-	KEEP(i->fs, inotify_passed, i->fs, i->postponed_at ? i->postponed_at - 1 : revision);
-	close_clone(i);
-	dir_mover_run(&i->dir_mover, revision);
 }
 
 /* Raises an inotify event for a name whose change events were lost. A regular file is reported as
@@ -853,9 +858,8 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	inode_put(&i->fs->inodes, p.known);
 }
 
-/* Ends the watches of a file that has been deleted since i->passed. If the file has only changed,
- * the kernel may still have a deleted name of it. Recent kernels would not end a watch while they
- * have that dentry, so it is pruned. */
+/* Ends the watches of a file that has been deleted since i->passed. Recent kernels end no watch
+ * while the file has a dentry, so even a file that survives loses those of its old names. */
 static void replay_lost_unlinks(struct inotify *i, struct inode *n, uint64_t revision)
 {
 	struct fs *fs = i->fs;
@@ -868,7 +872,7 @@ static void replay_lost_unlinks(struct inotify *i, struct inode *n, uint64_t rev
 		return;
 	const bool is_deleted = mvcc_locate_inode(fs->mvcc, n->ino, &stored) != 0;
 	if (is_deleted || stored.main > i->passed)
-		connection_prune(fs, inode_id(&fs->inodes, n));
+		known_names_drop_deleted(fs, n);
 	if (is_deleted)
 		replay_on_inodes(i, n->ino, revision, REMOVE);
 }
@@ -881,10 +885,11 @@ static void replay_lost(void *ctx, uint64_t revision)
 
 	if (!i->lost_logged)
 		log_warn("inotify: changes before revision %llu were compacted before their events "
-			 "could be sent: changed files are reported as modified, and deletions "
-			 "may not be reported",
+			 "could be sent: changed files are reported as modified, and directories' "
+			 "watches miss the deletions",
 			 (unsigned long long)revision);
 	i->lost_logged = true;
+	i->skips_batch = false;
 	known_names_changed(i->fs, i->passed, replay_changed_name, i);
 	const size_t count = inodes_live(&i->fs->inodes, &live);
 	for (size_t k = 0; k < count; k++) {
@@ -893,6 +898,22 @@ static void replay_lost(void *ctx, uint64_t revision)
 		inode_put(&i->fs->inodes, live[k]);
 	}
 	free(live);
+}
+
+/* Finishes `revision`, and records that, so that a restarted daemon can continue there. */
+static void replay_record_progress(void *ctx, uint64_t revision)
+{
+	struct inotify *i = ctx;
+
+	if (i->postponed_at <= revision)
+		replay_postponed(i);
+	if (i->skips_batch)
+		replay_lost(i, revision);
+	i->passed = revision;
+	if (!event_thread_stopping(i->event_thread)) /* A stop may have cut the replay short. */
+		KEEP(i->fs, inotify_passed, i->fs, revision);
+	close_clone(i);
+	dir_mover_run(&i->dir_mover, revision);
 }
 
 /* Makes the superblock of a read-only mount writable, so that replayed calls can raise events. The

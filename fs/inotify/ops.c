@@ -118,6 +118,7 @@ static struct found replay_inode(struct fs *fs, struct inode *parent, const stru
 		f.inode = kernel_inode_of_file(fs, ino);
 		if (!f.inode)
 			f.inode = inode_file(&fs->inodes, &r, VERSION_EXACT);
+		inode_add_name(&fs->inodes, f.inode, n->parent, n->name);
 		pthread_mutex_lock(&f.inode->file.lock);
 		file_stat(&f.inode->file, &f.st);
 		pthread_mutex_unlock(&f.inode->file.lock);
@@ -412,6 +413,8 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 					 s->new_name.name ? REPLAYS_RENAME : REPLAYS_OTHER_CALL);
 		if (f.inode && (n == &s->name || fs->kernel.rename_unlinks))
 			inode_note_notified(f.inode, s->at);
+		if (f.inode && n == &s->name && s->new_name.name) /* The dentry will move there. */
+			inode_add_name(&fs->inodes, f.inode, s->new_name.parent, s->new_name.name);
 	} else if (s->on) {
 		f = evict(fs, inode_of(fs, parent), name,
 			  s->name.obstacle ? &s->name : &s->new_name);

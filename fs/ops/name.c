@@ -562,6 +562,7 @@ static void dentry_moved(struct fs *fs, uint64_t ino, const struct inode *parent
 
 	for (size_t i = 0; i < count; i++) {
 		inode_note_name(found[i], parent, name);
+		inode_add_name(&fs->inodes, found[i], parent->ino, name);
 		inode_put(&fs->inodes, found[i]);
 	}
 	free(found);
@@ -575,8 +576,11 @@ static void swap_done(struct request *rq, uint64_t moved)
 	struct fs *fs = rq->fs;
 
 	s->new_name[strlen(s->new_name)] = fs->config.rev_mark; /* Undoes entry_cut_to_base. */
-	dentry_inval_queue(fs, s->new_dir, s->new_name,
-			   &(struct mvcc_event){.type = MVCC_EVENT_DELETE});
+	if (fs->config.inotify) /* An expired dentry would keep the file's watches from ending. */
+		dentry_inval_drop(fs, s->new_dir, s->new_name);
+	else
+		dentry_inval_queue(fs, s->new_dir, s->new_name,
+				   &(struct mvcc_event){.type = MVCC_EVENT_DELETE});
 	revalidate_names(fs, moved);
 	if (s->replaced_ino)
 		revalidate_names(fs, s->replaced_ino);

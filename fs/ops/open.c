@@ -381,6 +381,7 @@ static void create_answer(struct request *rq, int error)
 						entry_name_seconds(rq->fs, n), ATTR_DAY_SECONDS);
 
 	(void)error;
+	inode_add_name(&rq->fs->inodes, n, rq->inode->ino, rq->name);
 	prune_charge(rq, n);
 	fill_open_reply(&rq->create.file, rq->handle);
 	request_record_reply(rq, 0);

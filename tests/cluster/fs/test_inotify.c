@@ -27,6 +27,7 @@
 #define WATCHED_EVENTS                                                                             \
 	(IN_CREATE | IN_OPEN | IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB | IN_DELETE |                \
 	 IN_DELETE_SELF | IN_MOVED_FROM | IN_MOVED_TO | IN_MOVE_SELF)
+#define WATCHES_MAX 10
 
 static const struct {
 	uint32_t bit;
@@ -42,7 +43,7 @@ static const struct {
  * trailing slash for a directory. */
 struct watcher {
 	int fd;
-	int watches[4]; /* Events begin with the index of their watch, unless it is 0. */
+	int watches[WATCHES_MAX]; /* Events begin with the index of their watch, unless it is 0. */
 	char seen[1 << 17];
 	size_t size;
 	uint32_t cookie; /* the cookie of the last moved_from */
@@ -76,7 +77,7 @@ static void record_event(struct watcher *w, const struct inotify_event *e)
 	 * /tmp. */
 	if (e->mask & IN_IGNORED || (e->mask & IN_OPEN && e->mask & IN_ISDIR))
 		return;
-	for (int i = 1; i < 4; i++)
+	for (int i = 1; i < WATCHES_MAX; i++)
 		if (w->watches[i] && w->watches[i] == e->wd)
 			snprintf(number, sizeof(number), "%d.", i);
 	if (e->mask & IN_MOVED_FROM)
@@ -588,37 +589,105 @@ static void changes_by_tallyctl_raise_events(void **state)
 	close_watch(&x);
 }
 
-/* Runs a script on another node, and compacts it away before the watching node has seen it. */
-static void run_unseen(struct world *x, const char *script)
+enum absence { PAUSED, RESTARTED };
+
+/* Runs a script on another node, and compacts it away before the watching node has seen it. Returns
+ * whether that node has ever lost events, because it may replay them before it compacts. */
+static bool run_unseen(struct world *x, enum absence absence, const char *script)
 {
+	char log[16384];
+
 	collect_events(x);
 	forget_events(x);
-	node_pause(x->c, /*i=*/0);
+	if (absence == PAUSED)
+		node_pause(x->c, /*i=*/0);
+	else
+		assert_int_equal(node_terminate(x->c, /*i=*/0), 0);
 	run_in(x->there, script);
 	ctl(x, /*node=*/1, "compact", "now", NULL);
-	node_resume(x->c, /*i=*/0);
+	if (absence == PAUSED)
+		node_resume(x->c, /*i=*/0);
+	else
+		node_start(x->c, /*i=*/0);
 	collect_events(x);
+	assert_true(file_read(x->c->nodes[0].log, log, sizeof(log)) > 0);
+	return strstr(log, "were compacted before their events") != NULL;
 }
 
-/* The compaction may come after the replay, so there are several rounds. */
+/* Each watch from `first` to `last` must have ended `times` times. */
+static void assert_watches_ended(const struct world *x, int first, int last, int times)
+{
+	for (int watch = first; watch <= last; watch++)
+		if (occurrences(x->w.seen, formatted("%d.delete_self ", watch)) != times)
+			cluster_fail("watch %d needs %d delete_self: %s", watch, times, x->w.seen);
+}
+
+/* The kernel gets the names of the watched files in different ways. The last three files survive
+ * the compacted changes under other names. */
+static void assert_watches_end_after_compaction(struct world *x, enum absence absence)
+{
+	static const char *const names[] = {"replaced", "s/below", "made",    "a",        "b",
+					    "aliased",  "linked",  "renamed", "last_here"};
+	bool lost = false;
+
+	for (int round = 0; round < 10 && !lost; round++) {
+		run_in(x->there, "cd d && mkdir s && touch replaced s/below a b aliased linked "
+				 "renamed && ln linked link && ln aliased s/alias");
+		run_in(x->here, "cd d && ls -l s && echo 1 > made && echo 1 > last_here");
+		collect_events(x);
+		for (int i = 0; i < 9; i++)
+			watcher_add(&x->w, i + 1, path("%s/d/%s", x->here, names[i]));
+		run_in(x->here, "mv d/a d/moved_here");
+		run_in(x->there, "mv d/b d/moved");
+		lost = run_unseen(x, absence,
+				  "cd d && echo 2 > new && mv new replaced && "
+				  "rm -r s made moved_here moved aliased linked && "
+				  "mv renamed new && mv last_here new2");
+		assert_watches_ended(x, /*first=*/1, /*last=*/6, /*times=*/1);
+		assert_watches_ended(x, /*first=*/7, /*last=*/9, /*times=*/0);
+		run_in(x->there, "cd d && rm replaced link new");
+		run_in(x->here, "rm d/new2");
+		collect_events(x);
+		assert_watches_ended(x, /*first=*/1, /*last=*/9, /*times=*/1);
+	}
+	assert_true(lost);
+}
+
 static void a_watch_ends_with_its_file_after_events_were_compacted(void **state)
 {
 	struct world x;
 
 	(void)state;
 	world_watch(&x, cluster_up(3, "inotify,timeout=30s"));
-	for (int round = 0; round < 3; round++) {
-		run_in(x.there, "echo 1 > d/f && ln d/f d/g && echo 2 > d/h");
-		watcher_add(&x.w, 1, path("%s/d/f", x.here));
-		watcher_add(&x.w, 2, path("%s/d/h", x.here));
-		run_unseen(&x, "rm d/f && sed -i s/2/3/ d/h");
-		if (contains(&x.w, "1.delete_self") || occurrences(x.w.seen, "2.delete_self") != 1)
-			cluster_fail("only the watch on the replaced file must end: %s", x.w.seen);
-		run_in(x.there, "rm d/g");
-		collect_events(&x);
-		if (occurrences(x.w.seen, "1.delete_self") != 1)
-			cluster_fail("the watch must end with the last link: %s", x.w.seen);
-	}
+	assert_watches_end_after_compaction(&x, PAUSED);
+	close_watch(&x);
+}
+
+static void a_watch_ends_after_a_compaction_during_a_restart(void **state)
+{
+	struct world x;
+
+	(void)state;
+	world_watch(&x, cluster_up(3, "inotify,timeout=30s,keep_mount=60s"));
+	assert_watches_end_after_compaction(&x, RESTARTED);
+	close_watch(&x);
+}
+
+/* The kernel moves the dentry to the name with the condition, which no deletion ever names. */
+static void a_watch_ends_with_a_file_from_a_compare_and_swap(void **state)
+{
+	struct world x;
+
+	(void)state;
+	start_and_watch_d(&x, "inotify");
+	run_in(x.here, "echo 1 > d/new");
+	watcher_add(&x.w, 1, path("%s/d/new", x.here));
+	assert_int_equal(rename(path("%s/d/new", x.here), path("%s/d/f@if@0", x.here)), 0);
+	collect_events(&x);
+	assert_watches_ended(&x, /*first=*/1, /*last=*/1, /*times=*/0);
+	run_in(x.there, "rm d/f");
+	collect_events(&x);
+	assert_watches_ended(&x, /*first=*/1, /*last=*/1, /*times=*/1);
 	close_watch(&x);
 }
 
@@ -903,6 +972,8 @@ int main(void)
 		TEST(a_watch_follows_a_remote_rename_of_its_parent),
 		TEST(changes_by_tallyctl_raise_events),
 		TEST(a_watch_ends_with_its_file_after_events_were_compacted),
+		TEST(a_watch_ends_after_a_compaction_during_a_restart),
+		TEST(a_watch_ends_with_a_file_from_a_compare_and_swap),
 		TEST(a_watch_ends_if_all_links_go_in_one_revision),
 		TEST(event_replay_touches_nothing_outside_the_mount),
 		TEST(inotify_option_does_not_keep_the_mount_busy),

@@ -367,6 +367,44 @@ static void a_node_id_is_never_given_twice(void **state)
 	assert_int_equal(inode_id(t, inode_file(t, &r, VERSION_EXACT)), UINT64_C(1) << 32 | 1);
 }
 
+/* Returns the number of listed names of `n`, and writes the oldest. */
+static size_t count_names(struct inodes *t, const struct inode *n, struct inode_place *oldest)
+{
+	struct writer list = {0};
+	size_t count = 0;
+
+	inode_copy_names(t, n, &list);
+	assert_true(list.size <= INODE_NAMES_BYTES_MAX);
+	struct reader names = reader_over(list.data, list.size);
+	for (struct inode_place place; inode_next_name(&names, &place); count++)
+		if (count == 0)
+			*oldest = place;
+	writer_free(&list);
+	return count;
+}
+
+static void a_file_lists_each_name_once_and_drops_the_oldest(void **state)
+{
+	struct inodes *t = *state;
+	const struct record r = version_of(/*ino=*/7, /*revision=*/1);
+	struct inode *n = inode_file(t, &r, VERSION_EXACT);
+	struct inode_place oldest = {0};
+
+	inode_add_name(t, n, /*dir=*/1, "name");
+	assert_int_equal(count_names(t, n, &oldest), 0);
+	t->lists_names = true;
+	inode_add_name(t, n, /*dir=*/1, "name");
+	inode_add_name(t, n, /*dir=*/1, "next");
+	inode_add_name(t, n, /*dir=*/1, "name");
+	assert_int_equal(count_names(t, n, &oldest), 2);
+	assert_string_equal(oldest.name, "name");
+	for (uint64_t dir = 2; dir <= MANY; dir++)
+		inode_add_name(t, n, dir, "name");
+	const size_t fitting = INODE_NAMES_BYTES_MAX / (12 + strlen("name"));
+	assert_int_equal(count_names(t, n, &oldest), fitting);
+	assert_int_equal(oldest.dir, MANY - fitting + 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -384,6 +422,7 @@ int main(void)
 		TEST(an_overlong_former_path_gives_enametoolong),
 		TEST(the_table_finds_and_frees_thousands_of_inodes),
 		TEST(a_node_id_is_never_given_twice),
+		TEST(a_file_lists_each_name_once_and_drops_the_oldest),
 		cmocka_unit_test(the_last_close_of_a_deleted_file_frees_its_buffer),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
