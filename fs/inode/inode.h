@@ -279,6 +279,9 @@ struct inode_dentry {
 	/* The inotify watches on this inode need no event for the file's changes up to this
 	 * revision, because they have had one, or the inode is newer (fs/inotify). */
 	_Atomic uint64_t notified_revision;
+	/* The store's revision after the last replay of a change of this file by its name. Only the
+	 * thread of fs/inotify uses this field. */
+	uint64_t replayed_revision;
 };
 
 /* An inode never changes its kind. The parts that belong to other kinds stay zero. They form no

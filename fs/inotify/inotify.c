@@ -656,18 +656,28 @@ static void postpone_unlink(struct inotify *i, uint64_t ino, uint64_t revision)
 	i->postponed_at = revision;
 }
 
+/* Returns the inode number of the file whose name the event has given to another file, or 0. */
+static uint64_t replaced_file(struct fs *fs, const struct mvcc_event *e)
+{
+	const bool renames = e->type == MVCC_EVENT_RENAME;
+	struct record r = {0};
+	const bool found = (renames || e->created) &&
+			   mvcc_get(fs->mvcc, renames ? e->to : e->key, e->rev.main - 1, &r) == 0;
+	const uint64_t ino = found && r.ino != e->ino ? r.ino : 0;
+
+	record_done(&r);
+	return ino;
+}
+
 /* Raises the event on the inodes that the call by name has missed, even if this mount made it. */
 static void replay_on_missed_inodes(struct inotify *i, const struct mvcc_event *e)
 {
 	const uint64_t rev = e->rev.main;
 	const bool renames = e->type == MVCC_EVENT_RENAME;
-	struct record replaced = {0};
+	const uint64_t replaced = replaced_file(i->fs, e);
 
-	if ((renames || e->created) &&
-	    mvcc_get(i->fs->mvcc, renames ? e->to : e->key, rev - 1, &replaced) == 0 &&
-	    replaced.ino != e->ino)
-		postpone_unlink(i, replaced.ino, rev);
-	record_done(&replaced);
+	if (replaced)
+		postpone_unlink(i, replaced, rev);
 	if (e->type == MVCC_EVENT_DELETE)
 		postpone_unlink(i, e->ino, rev);
 	else if (!renames)
@@ -791,6 +801,59 @@ static void replay_by_name(struct inotify *i, const struct mvcc_event *e)
 	dir_mover_run(&i->dir_mover, e->rev.main - 1);
 }
 
+static void note_replayed(struct fs *fs, uint64_t ino)
+{
+	struct inode **all;
+	const size_t count = inodes_of(&fs->inodes, ino, &all);
+
+	for (size_t k = 0; k < count; k++) {
+		all[k]->dentry.replayed_revision = mvcc_revision(fs->mvcc);
+		inode_put(&fs->inodes, all[k]);
+	}
+	free(all);
+}
+
+static bool was_replayed_since(struct fs *fs, uint64_t ino, uint64_t revision)
+{
+	struct inode **all;
+	const size_t count = inodes_of(&fs->inodes, ino, &all);
+	bool was = false;
+
+	for (size_t k = 0; k < count; k++) {
+		was = was || all[k]->dentry.replayed_revision >= revision;
+		inode_put(&fs->inodes, all[k]);
+	}
+	free(all);
+	return was;
+}
+
+/* Returns whether any file, even one that is not in the store yet, has the event's name now. */
+static bool name_is_reused(struct fs *fs, const struct mvcc_event *e)
+{
+	struct split_path p;
+
+	if (!split_key(fs, e->key, e->rev.main - 1, &p) || !p.known)
+		return false;
+	struct inode *new_file = inode_created_at(&fs->inodes, p.known, p.name);
+	const bool reused = new_file || entry_ino(fs, p.known, p.name) != 0;
+
+	inode_put(&fs->inodes, new_file);
+	inode_put(&fs->inodes, p.known);
+	return reused;
+}
+
+/* Returns whether the event took a name from a file before an older change of that file was
+ * replayed. That replay may have brought the name back, for the kernel and for the watchers. */
+static bool overtook_replay(struct fs *fs, const struct mvcc_event *e)
+{
+	if (e->type == MVCC_EVENT_DELETE)
+		return was_replayed_since(fs, e->ino, e->rev.main) && !name_is_reused(fs, e);
+	return e->type == MVCC_EVENT_RENAME && !moved_with_directory(fs, e) &&
+	       (was_replayed_since(fs, e->ino, e->rev.main) ||
+		was_replayed_since(fs, replaced_file(fs, e), e->rev.main)) &&
+	       !name_is_reused(fs, e);
+}
+
 /* Returns whether the state before the event can't be read any more, which a replay needs. */
 static bool is_compacted(struct fs *fs, const struct mvcc_event *e)
 {
@@ -808,8 +871,10 @@ static void replay_event(void *ctx, const struct mvcc_event *e)
 	if (!i->seen || i->skips_batch) /* Unrecognised calls would really change files. */
 		return;
 	if (!is_compacted(i->fs, e)) {
-		if (!own_revisions_has(i->fs, e->rev.main))
+		if (!own_revisions_has(i->fs, e->rev.main) || overtook_replay(i->fs, e)) {
 			replay_by_name(i, e);
+			note_replayed(i->fs, e->ino);
+		}
 		replay_on_missed_inodes(i, e);
 	}
 	/* The compaction may also have come during the replay. */
@@ -858,9 +923,9 @@ static void replay_changed_name(void *ctx, const struct mvcc_event *e)
 	inode_put(&i->fs->inodes, p.known);
 }
 
-/* Ends the watches of a file that has been deleted since i->passed. Recent kernels end no watch
- * while the file has a dentry, so even a file that survives loses those of its old names. */
-static void replay_lost_unlinks(struct inotify *i, struct inode *n, uint64_t revision)
+/* Tells the watches of a file that it has been deleted or changed since i->passed. Recent kernels
+ * end no watch while the file has a dentry, so even a survivor loses those of its old names. */
+static void replay_lost_file(struct inotify *i, struct inode *n, uint64_t revision)
 {
 	struct fs *fs = i->fs;
 	struct rev stored;
@@ -875,6 +940,8 @@ static void replay_lost_unlinks(struct inotify *i, struct inode *n, uint64_t rev
 		known_names_drop_deleted(fs, n);
 	if (is_deleted)
 		replay_on_inodes(i, n->ino, revision, REMOVE);
+	else if (stored.main > i->passed) /* The kernel may not know its directory. */
+		replay_on_inodes(i, n->ino, stored.main, MODIFY);
 }
 
 /* Runs when events were compacted before their replay. It reports what has changed since. */
@@ -894,7 +961,7 @@ static void replay_lost(void *ctx, uint64_t revision)
 	const size_t count = inodes_live(&i->fs->inodes, &live);
 	for (size_t k = 0; k < count; k++) {
 		if (i->seen && live[k]->kind == INODE_FILE)
-			replay_lost_unlinks(i, live[k], revision);
+			replay_lost_file(i, live[k], revision);
 		inode_put(&i->fs->inodes, live[k]);
 	}
 	free(live);

@@ -642,10 +642,13 @@ static void assert_watches_end_after_compaction(struct world *x, enum absence ab
 		lost = run_unseen(x, absence,
 				  "cd d && echo 2 > new && mv new replaced && "
 				  "rm -r s made moved_here moved aliased linked && "
-				  "mv renamed new && mv last_here new2");
+				  "mkdir far && mv renamed far && echo 2 >> far/renamed && "
+				  "mv last_here new2");
+		if (!contains(&x->w, "8.close_write"))
+			cluster_fail("the write in an unknown directory is missing: %s", x->w.seen);
 		assert_watches_ended(x, /*first=*/1, /*last=*/6, /*times=*/1);
 		assert_watches_ended(x, /*first=*/7, /*last=*/9, /*times=*/0);
-		run_in(x->there, "cd d && rm replaced link new");
+		run_in(x->there, "cd d && rm -r replaced link far");
 		run_in(x->here, "rm d/new2");
 		collect_events(x);
 		assert_watches_ended(x, /*first=*/1, /*last=*/9, /*times=*/1);
@@ -688,6 +691,34 @@ static void a_watch_ends_with_a_file_from_a_compare_and_swap(void **state)
 	run_in(x.there, "rm d/f");
 	collect_events(&x);
 	assert_watches_ended(&x, /*first=*/1, /*last=*/1, /*times=*/1);
+	close_watch(&x);
+}
+
+/* A swap is replayed like a remote change, and that waits because the name was just looked up. So
+ * the replay brings back a name that this mount has already removed. */
+static void a_watch_ends_if_a_local_removal_overtakes_a_replay(void **state)
+{
+	static const char *const scripts[] = {"rm d/f", ": > d/g && mv d/g d/f && rm d/f",
+					      "mv d/f d/g && rm d/g"};
+	struct world x;
+
+	(void)state;
+	start_and_watch_d(&x, "inotify");
+	for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts); i++) {
+		run_in(x.here, "echo 1 > d/new");
+		watcher_add(&x.w, 1, path("%s/d/new", x.here));
+		run_in(x.here, formatted("mv d/new d/f@if@0 && %s", scripts[i]));
+		collect_events(&x);
+		assert_watches_ended(&x, /*first=*/1, /*last=*/1, /*times=*/1);
+		if (strncmp(strrchr(x.w.seen, ':') - strlen("delete"), "delete",
+			    strlen("delete")) != 0)
+			cluster_fail("%s: the last name must be deleted: %s", scripts[i], x.w.seen);
+		forget_events(&x);
+	}
+	run_in(x.here, "echo 1 > d/new && mv d/new d/f@if@0 && rm d/f && echo 2 > d/f");
+	collect_events(&x);
+	if (ends_with(&x.w, "delete:f "))
+		cluster_fail("a name that exists again must not seem deleted: %s", x.w.seen);
 	close_watch(&x);
 }
 
@@ -974,6 +1005,7 @@ int main(void)
 		TEST(a_watch_ends_with_its_file_after_events_were_compacted),
 		TEST(a_watch_ends_after_a_compaction_during_a_restart),
 		TEST(a_watch_ends_with_a_file_from_a_compare_and_swap),
+		TEST(a_watch_ends_if_a_local_removal_overtakes_a_replay),
 		TEST(a_watch_ends_if_all_links_go_in_one_revision),
 		TEST(event_replay_touches_nothing_outside_the_mount),
 		TEST(inotify_option_does_not_keep_the_mount_busy),
