@@ -694,6 +694,14 @@ static void a_watch_ends_with_a_file_from_a_compare_and_swap(void **state)
 	close_watch(&x);
 }
 
+/* Returns whether the last event with a name is a deletion. */
+static bool ends_in_deletion(const struct watcher *w)
+{
+	const size_t size = strlen("delete");
+
+	return strncmp(strrchr(w->seen, ':') - size, "delete", size) == 0;
+}
+
 /* A swap is replayed like a remote change, and that waits because the name was just looked up. So
  * the replay brings back a name that this mount has already removed. */
 static void a_watch_ends_if_a_local_removal_overtakes_a_replay(void **state)
@@ -710,14 +718,15 @@ static void a_watch_ends_if_a_local_removal_overtakes_a_replay(void **state)
 		run_in(x.here, formatted("mv d/new d/f@if@0 && %s", scripts[i]));
 		collect_events(&x);
 		assert_watches_ended(&x, /*first=*/1, /*last=*/1, /*times=*/1);
-		if (strncmp(strrchr(x.w.seen, ':') - strlen("delete"), "delete",
-			    strlen("delete")) != 0)
+		if (!ends_in_deletion(&x.w))
 			cluster_fail("%s: the last name must be deleted: %s", scripts[i], x.w.seen);
 		forget_events(&x);
 	}
-	run_in(x.here, "echo 1 > d/new && mv d/new d/f@if@0 && rm d/f && echo 2 > d/f");
+	run_in(x.here, "echo 1 > d/new");
+	watcher_add(&x.w, 1, path("%s/d/new", x.here));
+	run_in(x.here, "mv d/new d/f@if@0 && rm d/f && echo 2 > d/f");
 	collect_events(&x);
-	if (ends_with(&x.w, "delete:f "))
+	if (ends_in_deletion(&x.w))
 		cluster_fail("a name that exists again must not seem deleted: %s", x.w.seen);
 	close_watch(&x);
 }
