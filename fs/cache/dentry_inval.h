@@ -30,7 +30,8 @@ void dentry_inval_end(struct fs *fs);
  * stale. */
 void dentry_inval_queue(struct fs *fs, struct inode *parent, const char *name,
 			const struct mvcc_event *e);
-/* Queues the dentry of a file for removal, even on a mount that caches no names. */
+/* Queues the dentry of a file for removal, even on a mount that caches no names. If the queue is
+ * full, the dentry stays until its next lookup, or until the kernel needs the memory. */
 void dentry_inval_drop(struct fs *fs, struct inode *parent, const char *name);
 /* Returns whether the store has the directory `n` under the parent and name that the inode table
  * has for it. The destination of a rename that this mount is making counts too. */

@@ -110,6 +110,16 @@ uint64_t entry_ino(struct fs *fs, const struct inode *parent, const char *name)
 	return mvcc_locate_in(fs->mvcc, parent->ino, name, &ino, &stored) == 0 ? ino : 0;
 }
 
+bool entry_is_taken(struct fs *fs, struct inode *parent, const char *name)
+{
+	/* New files come first, so one that is written back meanwhile is not missed. */
+	struct inode *new_file = inode_created_at(&fs->inodes, parent, name);
+	const bool taken = new_file || entry_ino(fs, parent, name) != 0;
+
+	inode_put(&fs->inodes, new_file);
+	return taken;
+}
+
 /* Returns the inode number that the directory of the path `key` had at `revision`, or 0. */
 uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision)
 {

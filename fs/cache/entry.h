@@ -46,6 +46,8 @@ int entry_key(struct fs *fs, const struct inode *parent, const char *name,
 int entry_get(struct fs *fs, struct inode *parent, const char *name, struct record *r);
 /* Returns the inode number, or 0 in place of any error. */
 uint64_t entry_ino(struct fs *fs, const struct inode *parent, const char *name);
+/* Returns whether any file has the name, even a new one that is not in the store yet. */
+bool entry_is_taken(struct fs *fs, struct inode *parent, const char *name);
 /* Returns the inode number of the directory that contained `key` at `revision`, or 0. If `revision`
  * is 0 or was compacted, the newest revision counts. */
 uint64_t entry_parent_at(struct fs *fs, struct span key, uint64_t revision);

@@ -71,11 +71,8 @@ void known_names_changed(struct fs *fs, uint64_t since,
 /* Drops the dentry `name` in `dir`, unless a file has that name now, and releases `dir`. */
 static void drop_if_deleted(struct fs *fs, struct inode *dir, const char *name)
 {
-	struct inode *new_file = inode_created_at(&fs->inodes, dir, name);
-
-	if (!new_file && entry_ino(fs, dir, name) == 0)
+	if (!entry_is_taken(fs, dir, name))
 		connection_expire_entry(fs, inode_id(&fs->inodes, dir), name, DENTRY_DROP);
-	inode_put(&fs->inodes, new_file);
 	inode_put(&fs->inodes, dir);
 }
 

@@ -834,10 +834,8 @@ static bool name_is_reused(struct fs *fs, const struct mvcc_event *e)
 
 	if (!split_key(fs, e->key, e->rev.main - 1, &p) || !p.known)
 		return false;
-	struct inode *new_file = inode_created_at(&fs->inodes, p.known, p.name);
-	const bool reused = new_file || entry_ino(fs, p.known, p.name) != 0;
+	const bool reused = entry_is_taken(fs, p.known, p.name);
 
-	inode_put(&fs->inodes, new_file);
 	inode_put(&fs->inodes, p.known);
 	return reused;
 }
