@@ -92,6 +92,8 @@ a_job_runs_once_per_hour() {
 	expect_output ran $SERVICE $(example once.sh $m1)
 	expect_failure 1 '' $SERVICE $(example once.sh $m2)
 	expect_output 2026-11-22T10 ls $m1/backup
+	rm -r $m1/backup
+	expect_output ran $(example once.sh $m2)
 }
 
 # TEST: cluster_up 2 allow_other,timeout=30s,app_group=335
