@@ -173,6 +173,10 @@ def check_search():
          True)
     same("the best topic for setup", first_line("setup"),
          "tallyctl help set-up-cluster: Set up a cluster")
+    same("a search that finds one section shows it", first_line("erasing", "a", "secret"),
+         "Erase a secret")
+    same("help failed save finds the unsaved files",
+         "help unsaved-files:" in run("tallyctl", "help", "failed", "save").stdout, True)
     same('help ACL finds the word, and not "a cluster"',
          find("owners|set-up-cluster", run("tallyctl", "help", "ACL").stdout), {"owners"})
     for word, topic in ("discovery", "ephemeral-files"), ("Consul", "programs"), ("sqlite", "data"):

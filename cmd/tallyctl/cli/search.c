@@ -158,8 +158,11 @@ bool search_print(char *const *words, const struct topic *shown)
 	if (count == 0)
 		return false;
 	qsort(results, count, sizeof(*results), compare_results);
-	for (size_t i = 0; i < count && i < excerpts; i++)
-		print_result(&results[i]);
+	if (!shown && count == 1 && results[0].topic->level > 1)
+		page_show(results[0].topic);
+	else
+		for (size_t i = 0; i < count && i < excerpts; i++)
+			print_result(&results[i]);
 	if (count > excerpts) {
 		struct paragraph p = {.to = stdout,
 				      .column = printf("\nMore topics:"),

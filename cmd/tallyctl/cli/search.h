@@ -7,7 +7,8 @@
 #include <stdbool.h>
 
 /* Prints the topics in which one passage mentions all `words`, best first, each with an excerpt.
- * `words` has at least one word, and ends with NULL. Returns false if nothing was printed.
+ * If they find only one section, it is printed whole. `words` has at least one word, and ends with
+ * NULL. Returns false if nothing was printed.
  * If the caller has just shown a topic, it passes that, and the others are only named. */
 bool search_print(char *const *words, const struct topic *shown);
 
