@@ -313,8 +313,8 @@ const struct ctl_command backup_command = {
 	.summary = "save the files and history; to restore, see help restore",
 	.help = "Writes the files, their history, and the cluster's options to FILE, or to\n"
 		"standard output if FILE is -. FILE must be outside any tallyfs mount.\n"
-		"The backup has no key, but is not encrypted, so keep it secret. To restore it,\n"
-		"run \"tallyctl init MOUNTPOINT --from FILE\".\n"
+		"It lacks the cluster's key, but is not encrypted, so keep it secret. To\n"
+		"restore it, run \"tallyctl init MOUNTPOINT --from FILE\".\n"
 		"list shows the nightly backups on this machine, oldest first. To turn them on,\n"
 		"run \"systemctl enable --now tallyfs-backup@shared.timer\".\n",
 	.example = "  tallyctl backup /var/backups/shared.snap\n",

@@ -65,7 +65,7 @@ const struct ctl_command publish_command = {
 		"in a single revision, including modes and links, and also owners if root owns\n"
 		"that directory. Files that are not in it are deleted from PATH. Excluded names\n"
 		"and .git stay.\n"
-		"It then waits for all machines, and exits with 4 if one rejects the change.\n",
+		"It waits for the running machines, and exits with 4 if one rejects the change.\n",
 	.example = "  tallyctl publish ./checkout --to nginx --chown root:root --confirm 10m\n"
 		   "  tallyctl publish /etc/nginx -m 'add the shop'\n",
 };
